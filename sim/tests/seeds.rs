@@ -42,6 +42,35 @@ fn a_run_frees_its_stores() {
     }
 }
 
+/// Each text works on 500 rows or more.
+#[test]
+fn the_rows_of_a_statement_share_their_round_trips_to_a_shard() {
+    const SCHEMA: &str = "CREATE TABLE users (id int PRIMARY KEY, name text UNIQUE);
+        CREATE TABLE orders (user_id int REFERENCES users ON DELETE CASCADE, id int, code text UNIQUE, PRIMARY KEY (user_id, id));
+        CREATE TABLE notes (id int PRIMARY KEY, user_id int REFERENCES users ON DELETE SET NULL, tag text);
+        CREATE INDEX ON notes (user_id); CREATE INDEX ON notes (tag);
+        INSERT INTO users SELECT n, 'u' || n FROM generate_series(0, 500) n;
+        INSERT INTO orders SELECT id, 1, 'o' || id FROM users UNION ALL SELECT 0, id + 2, 'p' || id FROM users;
+        INSERT INTO notes SELECT id, id, 't' || id FROM users;
+        ALTER TABLE users SHARD BY HASH; ALTER TABLE orders SHARD BY HASH (user_id); ALTER TABLE notes SHARD BY HASH";
+    const TEXTS: &[&str] = &[
+        "INSERT INTO users SELECT n, 'u' || n FROM generate_series(1, 1000) n ON CONFLICT DO NOTHING",
+        "INSERT INTO users SELECT n, 'u' || n FROM generate_series(1, 1000) n ON CONFLICT (id) DO UPDATE SET id = users.id",
+        "INSERT INTO users SELECT n, 'u' || n FROM generate_series(1, 1000) n ON CONFLICT (name) DO UPDATE SET id = users.id",
+        "UPDATE orders SET id = -id",
+        "DELETE FROM users WHERE id > 0",
+        "DELETE FROM users WHERE id = 0",
+        "SELECT id FROM users FOR UPDATE",
+        "INSERT INTO orders SELECT id, -1 FROM users; INSERT INTO orders SELECT id, -2 FROM users",
+        "SELECT code FROM orders WHERE user_id = ANY (ARRAY(SELECT generate_series(1, 500)))",
+        "SELECT count(*) FROM notes WHERE tag = ANY (ARRAY(SELECT 't' || n FROM generate_series(1, 500) n))",
+        "SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off;
+            SELECT code FROM generate_series(1, 500) n LEFT JOIN orders ON user_id = n",
+    ];
+    let counts = orrery_sim::shards::round_trips::count(SCHEMA, TEXTS).unwrap();
+    assert!(counts.iter().all(|count| (1..50).contains(count)), "{counts:?}");
+}
+
 mod shards_page {
     use orrery_sim::shards::interactive::{Bank, Command, View, account_at};
 

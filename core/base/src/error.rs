@@ -258,6 +258,8 @@ pub enum Cause {
     RowLeftPartition,
     /// A follower has met something that only the cluster's leader can do.
     NeedsLeader,
+    /// The transaction has lost locks or writes in a failover, so it can only roll back.
+    TransactionLost,
 }
 crate::stored!(enum Cause {
     0 = ChunksChanged {},
@@ -270,6 +272,7 @@ crate::stored!(enum Cause {
     7 = JobCode {},
     8 = RowLeftPartition {},
     9 = NeedsLeader {},
+    10 = TransactionLost {},
 });
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.
@@ -307,6 +310,13 @@ impl Error {
     pub fn needs_leader(reason: &str) -> Self {
         let message = format!("could not run the statement on this node, because {reason}");
         Error::new(SqlState::SERIALIZATION_FAILURE, message).caused_by(Cause::NeedsLeader)
+    }
+
+    /// See [`Cause::TransactionLost`].
+    #[cold]
+    #[doc(hidden)]
+    pub fn transaction_lost(message: impl Into<String>) -> Self {
+        Error::new(SqlState::SERIALIZATION_FAILURE, message).caused_by(Cause::TransactionLost)
     }
 
     /// What is not built yet is refused by name (L6).

@@ -257,6 +257,11 @@ pub trait Scan: Send {
     fn restart(&mut self, _prefix: &[u8]) -> bool {
         false
     }
+
+    /// Fetches the first rows now, if they must come from another node. Errors: those of [`Scan::next_batch`].
+    fn read_ahead<'a>(&'a mut self, _cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 }
 
 /// What follows the rows of [`Scan::try_next`].

@@ -103,17 +103,20 @@ impl EntryScan {
         Box::new(EntryScan { txn: txn.clone(), tree, mode, stored: None, group: None, sorter })
     }
 
+    /// Takes the scan of the stored entries, or opens it.
+    fn take_stored(&mut self) -> Result<Box<dyn Scan>> {
+        if let Some(stored) = self.stored.take() {
+            return Ok(stored);
+        }
+        let KeyRange { start, end } = &self.sorter.range;
+        let start = group_of(start).map_or_else(|| start.clone(), |prefix| Bound::Included(prefix.to_vec()));
+        let end = group_of(end).map_or_else(|| end.clone(), prefix_end);
+        self.txn.scan(self.tree, KeyRange { start, end }, self.mode, self.sorter.reverse)
+    }
+
     /// Passes entries on up to the next group.
     async fn pass_short(&mut self, cx: &Cx, sink: &mut dyn RowSink) -> Result<bool> {
-        let mut stored = match self.stored.take() {
-            Some(stored) => stored,
-            None => {
-                let KeyRange { start, end } = &self.sorter.range;
-                let start = group_of(start).map_or_else(|| start.clone(), |it| Bound::Included(it.to_vec()));
-                let end = group_of(end).map_or_else(|| end.clone(), prefix_end);
-                self.txn.scan(self.tree, KeyRange { start, end }, self.mode, self.sorter.reverse)?
-            }
-        };
+        let mut stored = self.take_stored()?;
         let has_more = stored.next_batch(cx, &mut UntilGroup { sink, group: &mut self.group }).await?;
         self.stored = self.group.is_none().then_some(stored);
         Ok(has_more || self.group.is_some())
@@ -139,6 +142,13 @@ impl EntryScan {
 }
 
 impl Scan for EntryScan {
+    fn read_ahead<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let stored = self.take_stored()?;
+            self.stored.insert(stored).read_ahead(cx).await
+        })
+    }
+
     fn next_batch<'a>(&'a mut self, cx: &'a Cx, sink: &'a mut dyn RowSink) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             if self.sorter.entries.is_empty() {

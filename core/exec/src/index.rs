@@ -6,6 +6,7 @@ use super::parallel::{Split, split_under};
 use super::query::{Operator, Place, Shared};
 use super::row_widths::RowWidths;
 use super::scan::{Ranges, RowDecoder, column_type, find_key};
+use super::scans_ahead::{ScansAhead, is_sharded};
 use super::{Batch, ExecContext};
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
 use orrery_base::kv::lookup_columns;
@@ -401,6 +402,8 @@ pub struct IndexJoin {
     entries: RowKeys,
     /// The scan of the lookup before, to be used again.
     idle: Option<Box<dyn Scan>>,
+    /// The scans for the next outer rows that have a prefix, if the tree is sharded.
+    ahead: ScansAhead,
     /// A buffer for what is found, used again batch after batch.
     found: IndexMatches,
     pending: Option<Pending>,
@@ -477,6 +480,7 @@ impl IndexJoin {
             key_columns,
             entries,
             idle: None,
+            ahead: ScansAhead::default(),
             found: IndexMatches::default(),
             pending: None,
         }
@@ -535,7 +539,7 @@ impl IndexJoin {
                     keys.push(prefix);
                 }
             } else {
-                let mut scan = match pending.scan.take() {
+                let mut scan = match pending.scan.take().or_else(|| self.ahead.take()) {
                     Some(scan) => scan,
                     None => scan_prefix(context, (self.tree, self.has_long_keys), prefix, self.idle.take())?,
                 };
@@ -590,6 +594,14 @@ impl IndexJoin {
         }
     }
 
+    /// Opens the scans for the outer rows from `row` on, of which those without a prefix have none.
+    async fn open_scans_ahead(&mut self, cx: &Cx, prefixes: &Arena, row: usize) -> Result<()> {
+        let next = (row..prefixes.len()).map(|row| prefixes.get(row)).filter(|prefix| !prefix.is_empty());
+        let open = |prefix| scan_prefix(&self.shared.context, (self.tree, self.has_long_keys), prefix, None);
+        let scans = next.take(self.ahead.window()).map(open).collect::<Result<_>>()?;
+        self.ahead.refill(cx, scans).await
+    }
+
     /// Whether a prefix has an inner row; which is not read.
     async fn exists(&mut self, cx: &Cx, prefix: &[u8]) -> Result<bool> {
         let context = &self.shared.context;
@@ -598,7 +610,10 @@ impl IndexJoin {
             let found = find_key(cx, context, self.tree, prefix, ReadMode::Snapshot).await?;
             return Ok(matches!(found, Lookup::Found { .. }));
         }
-        let mut scan = scan_prefix(context, (self.tree, self.has_long_keys), prefix, self.idle.take())?;
+        let mut scan = match self.ahead.take() {
+            Some(scan) => scan,
+            None => scan_prefix(context, (self.tree, self.has_long_keys), prefix, self.idle.take())?,
+        };
         let mut first = First(false);
         while !first.0 && scan.next_batch(cx, &mut first).await? {}
         self.idle = Some(scan);
@@ -626,11 +641,15 @@ impl IndexJoin {
 
     /// Looks up until there is a batch of inner rows, or all outer rows are done.
     async fn join(&mut self, cx: &Cx, mut pending: Pending) -> Result<()> {
+        let scans_shards = !self.is_row_key() && is_sharded(&*self.shared.context.txn, self.tree);
         if self.residual.is_none() && matches!(self.kind, JoinKind::Semi | JoinKind::Anti) {
             for (row, matched) in pending.matched.iter_mut().enumerate() {
                 self.prefetch_keys(&pending.prefixes, row);
                 let prefix = pending.prefixes.get(row);
                 if !prefix.is_empty() {
+                    if scans_shards && self.ahead.is_empty() {
+                        Box::pin(self.open_scans_ahead(cx, &pending.prefixes, row)).await?;
+                    }
                     *matched = self.exists(cx, prefix).await?;
                     if let Some(counters) = &self.counters {
                         counters.looked_up(usize::from(*matched));
@@ -649,6 +668,9 @@ impl IndexJoin {
         {
             if pending.scan.is_none() {
                 self.prefetch_keys(&pending.prefixes, pending.row);
+                if scans_shards && self.ahead.is_empty() && !pending.prefixes.get(pending.row).is_empty() {
+                    Box::pin(self.open_scans_ahead(cx, &pending.prefixes, pending.row)).await?;
+                }
             }
             self.look_up(cx, &mut pending, &mut found).await?;
         }

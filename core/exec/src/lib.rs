@@ -51,6 +51,7 @@ mod row_widths;
 pub mod rows;
 mod runtime_filters;
 mod scan;
+mod scans_ahead;
 mod small_batches;
 mod sort;
 mod sort_merge;

@@ -12,8 +12,9 @@ use super::Batch;
 use super::dml::{Latest, Newest, Target, changed_concurrently};
 use super::query::{BoxOperator, Operator, Place};
 use crate::recheck::{Rechecker, RowVersions};
+use crate::scans_ahead::is_sharded;
 use arrow_array::cast::AsArray;
-use orrery_base::kv::{Isolation, ReadMode, RowLock};
+use orrery_base::kv::{Isolation, ReadMode, RowLock, Wait};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_plan::logical::RowMark;
 use orrery_types::catalog::{Index, Table};
@@ -29,6 +30,8 @@ pub struct LockRows {
     place: Place,
     /// The batch being locked, and its next row.
     batch: Option<(Batch, usize)>,
+    /// No LIMIT and no cursor stops early, so the shards may be asked for the locks of a whole batch.
+    is_read_whole: bool,
 }
 
 impl LockRows {
@@ -40,7 +43,7 @@ impl LockRows {
         rechecker: Option<Rechecker>,
         place: Place,
     ) -> Self {
-        LockRows { input, marks, width, rechecker, place, batch: None }
+        LockRows { input, marks, width, rechecker, place, batch: None, is_read_whole: false }
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
@@ -48,6 +51,10 @@ impl LockRows {
             let (batch, row) = match self.batch.take() {
                 Some((batch, row)) if row < batch.row_count => (batch, row),
                 _ => match self.input.next(cx).await? {
+                    Some(batch) if self.is_read_whole => {
+                        self.lock_ahead(cx, &batch).await?;
+                        (batch, 0)
+                    }
                     Some(batch) => (batch, 0),
                     None => return Ok(None),
                 },
@@ -64,6 +71,21 @@ impl LockRows {
                 return Ok(Some(locked));
             }
         }
+    }
+
+    async fn lock_ahead(&mut self, cx: &Cx, batch: &Batch) -> Result<()> {
+        // Locks that are given back would make others with SKIP LOCKED miss rows.
+        let ([RowMark { table, members: None, lock, wait: Wait::Block, .. }], Some(keys)) =
+            (&self.marks[..], batch.columns.last())
+        else {
+            return Ok(());
+        };
+        let context = &self.place.shared.context;
+        if is_sharded(&*context.txn, table.tree) {
+            let keys = keys.as_binary::<i32>().iter().flatten().map(<[u8]>::to_vec).collect();
+            Box::pin(Target::new(context, table).lock_rows_ahead(cx, keys, *lock)).await?;
+        }
+        Ok(())
     }
 
     /// One row, with the rows of all its tables locked; `None`: it is left out.
@@ -161,6 +183,10 @@ async fn lock_keys(cx: &Cx, mark: &RowMark, target: &Target<'_>, bytes: &[u8], k
 }
 
 impl Operator for LockRows {
+    fn expect_all_rows(&mut self) {
+        self.is_read_whole = true;
+    }
+
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

@@ -71,6 +71,10 @@ async fn compute(
 }
 
 impl Operator for Project {
+    fn expect_all_rows(&mut self) {
+        self.input.input.expect_all_rows();
+    }
+
     fn narrow(&mut self, cutoff: &Cutoff) {
         if let Expr::Column { id, .. } = self.exprs[cutoff.column]
             && self.exprs.iter().all(|it| matches!(it, Expr::Column { .. } | Expr::Literal { .. }))

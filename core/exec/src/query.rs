@@ -48,6 +48,9 @@ pub trait Operator: Send {
 
     /// A hint that from now on only some rows are of use. Each replaces the one before.
     fn narrow(&mut self, _cutoff: &Cutoff) {}
+
+    /// A promise that all its rows will be asked for, unless the statement fails.
+    fn expect_all_rows(&mut self) {}
 }
 
 /// The rows that may still come among the first of a sort, by a column that is stored as integers.
@@ -148,6 +151,7 @@ pub struct Query {
     plan: Arc<Plan>,
     state: State,
     has_effects_above: bool,
+    is_read_whole: bool,
 }
 
 #[allow(clippy::large_enum_variant, reason = "one a query, which a box would cost an allocation")]
@@ -163,7 +167,12 @@ enum State {
 impl Query {
     /// Nothing runs before the first [`Query::next`].
     pub fn open(plan: Arc<Plan>, context: ExecContext) -> Query {
-        Query { plan, state: State::Opened(context), has_effects_above: false }
+        Query { plan, state: State::Opened(context), has_effects_above: false, is_read_whole: false }
+    }
+
+    /// See [`Operator::expect_all_rows`].
+    pub fn read_whole(self) -> Query {
+        Query { is_read_whole: true, ..self }
     }
 
     /// Says whether what the caller does with each row has effects.
@@ -188,8 +197,11 @@ impl Query {
                 return Err(Error::internal("a query changed its state under way"));
             };
             context.governor.set_deadline(cx.deadline());
-            let (root, shared) =
+            let (mut root, shared) =
                 open(&self.plan, context, self.has_effects_above, has_outer_exprs, cx).await?;
+            if self.is_read_whole {
+                root.expect_all_rows();
+            }
             self.state = State::Running { root, shared };
         }
         match &self.state {
@@ -559,6 +571,10 @@ impl Measured {
 }
 
 impl Operator for Measured {
+    fn expect_all_rows(&mut self) {
+        self.operator.expect_all_rows();
+    }
+
     fn narrow(&mut self, cutoff: &Cutoff) {
         // Its rows no longer say how many there are, so it must not count as complete.
         self.counters.opened();

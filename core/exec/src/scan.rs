@@ -14,6 +14,7 @@ use super::query::{Cutoff, Operator, Place};
 use super::reads::{Read, Reads};
 use super::runtime_filters::{self, KeySet};
 use super::{Batch, ExecContext};
+use crate::scans_ahead::{ScansAhead, is_sharded};
 use arrow_array::{BooleanArray, NullArray};
 use columns::ColumnScan;
 use orrery_base::kv::{ColumnRun, Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
@@ -451,13 +452,22 @@ pub struct Ranges {
     pub(crate) pushdown: Option<Box<orrery_base::sharding::Pushdown>>,
     /// Those to come, the next one last; `None` before the first is asked for.
     waiting: Option<Vec<KeyRange>>,
+    /// Those of a sharded tree that come before `waiting`.
+    ahead: ScansAhead,
     scan: Option<Box<dyn Scan>>,
 }
 
 impl Ranges {
     /// None yet.
     pub fn new(reverse: bool) -> Self {
-        Ranges { reverse, has_long_keys: false, pushdown: None, waiting: None, scan: None }
+        Ranges {
+            reverse,
+            has_long_keys: false,
+            pushdown: None,
+            waiting: None,
+            ahead: ScansAhead::default(),
+            scan: None,
+        }
     }
 
     /// Whether [`Ranges::set`] is still to come.
@@ -471,6 +481,7 @@ impl Ranges {
             ranges.reverse();
         }
         self.waiting = Some(ranges);
+        self.ahead = ScansAhead::default();
     }
 
     /// Pushes rows until the sink is full or a range ends. `false`: there are no more.
@@ -482,29 +493,39 @@ impl Ranges {
         sink: &mut dyn RowSink,
     ) -> Result<bool> {
         if self.scan.is_none() {
-            let Some(range) = self.waiting.as_mut().and_then(Vec::pop) else { return Ok(false) };
-            self.scan = Some(match self.has_long_keys {
-                true => crate::entries::EntryScan::open(
-                    &context.txn,
-                    tree,
-                    range,
-                    ReadMode::Snapshot,
-                    self.reverse,
-                ),
-                false
-                    if let Some(pushdown) = &self.pushdown
-                        && let Some(sharding) = context.txn.sharding() =>
-                {
-                    sharding.scan_with(tree, range, self.reverse, pushdown)?
-                }
-                false => context.txn.scan(tree, range, ReadMode::Snapshot, self.reverse)?,
-            });
+            let waiting_count = self.waiting.as_ref().map_or(0, Vec::len);
+            if self.ahead.is_empty() && waiting_count > 1 && is_sharded(&*context.txn, tree) {
+                let window = self.ahead.window();
+                let scans = std::iter::from_fn(|| self.open_next(context, tree).transpose()).take(window);
+                let scans = scans.collect::<Result<_>>()?;
+                Box::pin(self.ahead.refill(cx, scans)).await?;
+            }
+            self.scan = match self.ahead.take() {
+                None => self.open_next(context, tree)?,
+                opened => opened,
+            };
         }
         let Some(scan) = &mut self.scan else { return Ok(false) };
         if !scan.next_batch(cx, sink).await? {
             self.scan = None;
         }
-        Ok(self.scan.is_some() || self.waiting.as_ref().is_some_and(|it| !it.is_empty()))
+        let has_waiting = self.waiting.as_ref().is_some_and(|waiting| !waiting.is_empty());
+        Ok(self.scan.is_some() || has_waiting || !self.ahead.is_empty())
+    }
+
+    fn open_next(&mut self, context: &ExecContext, tree: TreeId) -> Result<Option<Box<dyn Scan>>> {
+        let Some(range) = self.waiting.as_mut().and_then(Vec::pop) else { return Ok(None) };
+        let txn = &context.txn;
+        Ok(Some(match self.has_long_keys {
+            true => crate::entries::EntryScan::open(txn, tree, range, ReadMode::Snapshot, self.reverse),
+            false
+                if let Some(pushdown) = &self.pushdown
+                    && let Some(sharding) = txn.sharding() =>
+            {
+                sharding.scan_with(tree, range, self.reverse, pushdown)?
+            }
+            false => txn.scan(tree, range, ReadMode::Snapshot, self.reverse)?,
+        }))
     }
 }
 

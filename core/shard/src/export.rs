@@ -3,7 +3,7 @@
 use crate::key::BATCH_BYTES;
 use crate::message::{Export, row_bytes};
 use crate::router::{Backoff, Router};
-use crate::wait::join_all;
+use orrery_base::task::join_all;
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_store::sharded::{ShardExport, ShardRow};
 use std::sync::Arc;

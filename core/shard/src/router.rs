@@ -10,10 +10,10 @@ use crate::message::{
 };
 use crate::paths::Paths;
 use crate::timestamps::TimeRequests;
-use crate::wait::{Batched, Monitor, join_all};
+use crate::wait::{Batched, Monitor};
 use orrery_base::rng::Rng;
 use orrery_base::sharding::ShardAction;
-use orrery_base::task::{Task, lock};
+use orrery_base::task::{Task, join_all, lock};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SimHooks, SqlState, injected_bug};
 use orrery_store::{Member, NodeNumber, Store};
@@ -312,6 +312,12 @@ impl Router {
             let mut calls = lock(&self.calls);
             let open = calls.get_mut(&guard.id).expect("only the guard forgets a call");
             match open.reply.take() {
+                // The conflicts that pass are retried in the shard, so one that it reports is final.
+                Some(Reply::Failed { code, message })
+                    if SqlState(code) == SqlState::SERIALIZATION_FAILURE =>
+                {
+                    Poll::Ready(Err(Error::transaction_lost(message)))
+                }
                 Some(Reply::Failed { code, message }) => {
                     Poll::Ready(Err(Error::new(SqlState(code), message)))
                 }

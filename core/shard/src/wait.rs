@@ -99,25 +99,6 @@ impl<T: Clone> Batched<T> {
     }
 }
 
-/// Runs futures concurrently, and returns their outputs in order.
-pub(crate) fn join_all<F: Future>(
-    futures: impl IntoIterator<Item = F>,
-) -> impl Future<Output = Vec<F::Output>> {
-    let mut futures = Vec::from_iter(futures.into_iter().map(Box::pin));
-    let mut outputs = Vec::from_iter(futures.iter().map(|_| None));
-    poll_fn(move |context| {
-        for (future, output) in futures.iter_mut().zip(&mut outputs).filter(|(_, output)| output.is_none()) {
-            if let Poll::Ready(value) = future.as_mut().poll(context) {
-                *output = Some(value);
-            }
-        }
-        match outputs.iter().all(Option::is_some) {
-            true => Poll::Ready(outputs.drain(..).flatten().collect()),
-            false => Poll::Pending,
-        }
-    })
-}
-
 /// Runs `work`, and returns `None` if `limit` ends first.
 pub(crate) async fn unless<T>(limit: impl Future, work: impl Future<Output = T>) -> Option<T> {
     let mut limit = std::pin::pin!(limit);

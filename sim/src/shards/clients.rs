@@ -160,7 +160,7 @@ impl Client {
             lock(&self.history).updates.iter().map(|(number, it)| (*number, marker(it.marker, *number))),
         );
         for (number, key) in markers {
-            let Committed { value, time } = txn.read(&self.cx, &key, txn.start(), false).await?;
+            let Committed { value, time, .. } = txn.read(&self.cx, &key, txn.start(), false).await?;
             committed.extend(value.map(|_| (number, time)));
         }
         lock(&self.history).judge(&committed).map_err(Error::internal)

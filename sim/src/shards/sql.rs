@@ -5,6 +5,7 @@
 //! - SERIALIZABLE transactions never take the last doctor off call, whose rows are in both kinds of table;
 //! - whoever locks the table of transfers sees all that had written to it before, unless they fail;
 //! - a join and a sort that run in the shards give what they would give outside them;
+//! - a statement at READ COMMITTED never fails for a concurrent update;
 //! - every erasure ends;
 //! - no child outlives its parent, and in the end every index fits its table.
 
@@ -21,13 +22,17 @@ const SCHEMA: &str = "BEGIN;
     INSERT INTO accounts SELECT n, 0, n < 2 FROM generate_series(0, 9) AS s(n);
     CREATE TABLE vault AS SELECT 0 AS id, 0::bigint AS balance, true AS on_call;
     CREATE TABLE transfers (account int REFERENCES accounts, id bigint UNIQUE, PRIMARY KEY (account, id));
+    CREATE TABLE cards (account int PRIMARY KEY);
+    INSERT INTO cards SELECT id FROM accounts;
     CREATE TABLE proofs (n int);
     CREATE TABLE parents (id int PRIMARY KEY);
     CREATE TABLE children (parent int REFERENCES parents ON DELETE CASCADE);
+    CREATE INDEX ON children (parent);
     CREATE TABLE heirs (parent int REFERENCES parents ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED);
     ALTER TABLE heirs SHARD BY HASH;
     ALTER TABLE accounts SHARD BY HASH (id);
     ALTER TABLE transfers SHARD BY HASH (account) COLOCATE WITH accounts;
+    ALTER TABLE cards SHARD BY HASH (account) COLOCATE WITH accounts;
     ALTER TABLE children SHARD BY HASH;
     COMMIT;
     ALTER TABLE accounts SPLIT INTO 2";
@@ -58,6 +63,8 @@ const CHANGES: [&str; 15] = [
     "ALTER TABLE parents SPLIT AT VALUES (1)",
     "ALTER TABLE parents UNSPLIT AT VALUES (1)",
 ];
+/// It gives 0. Nobody writes to `cards`, so only the lookups of the join meet prepared writes.
+const JOINED_SUM: &str = "SELECT (SELECT sum(balance)::bigint FROM cards LEFT JOIN accounts ON id = account) + (SELECT balance FROM vault)";
 /// Each gives 0. `OFFSET 0` keeps what is above it out of the shards.
 const PUSHED_DOWN: &str = "SELECT
     coalesce((SELECT sum(a.balance * (t.id % 7 + 1))::bigint FROM transfers t JOIN accounts a ON a.id = t.account), 0)
@@ -88,6 +95,12 @@ impl Client {
                 "BEGIN; INSERT INTO heirs VALUES ({}); UPDATE {table} SET balance = balance WHERE id = 0; COMMIT",
                 self.rng.below(3)
             ),
+            // Statements with several rows take their locks, and search for the children, ahead.
+            12 if self.rng.chance(1, 2) => format!(
+                "BEGIN; INSERT INTO parents VALUES (0), (1), (2), (3) ON CONFLICT {}; INSERT INTO children VALUES (3), (2), (1), (0); COMMIT",
+                self.rng.pick(&["DO NOTHING", "(id) DO UPDATE SET id = excluded.id"])
+            ),
+            13 if self.rng.chance(1, 2) => "BEGIN; DELETE FROM parents WHERE id >= 0; COMMIT".to_owned(),
             11..13 => format!(
                 "INSERT INTO parents VALUES ({id}) ON CONFLICT DO NOTHING; BEGIN; INSERT INTO children VALUES ({id}); COMMIT"
             ),
@@ -201,6 +214,12 @@ impl Client {
         let level = *self.rng.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
         let outcome =
             self.run(session, &format!("BEGIN ISOLATION LEVEL {level}; {}; COMMIT", steps.join(";"))).await;
+        // So few clients cannot overtake one statement until its restarts run out.
+        if level == "READ COMMITTED"
+            && outcome.as_ref().is_err_and(|error| error.message().ends_with("concurrent update"))
+        {
+            return Err(Error::internal(format!("transfer {number} was restarted in vain")));
+        }
         if !outcome.as_ref().is_err_and(|it| it.code() == SqlState::TRANSACTION_RESOLUTION_UNKNOWN) {
             lock(&self.history).transfers.insert(number, outcome.is_ok());
         }
@@ -210,6 +229,11 @@ impl Client {
     async fn audit(&mut self, session: &Session) -> Result<()> {
         let told = lock(&self.history).transfers.clone();
         session.database().store().member().expect("it is a node").catch_up(&self.cx).await?;
+        // The join comes first, because any other read would wait for the commits that are under way.
+        let joined_sum = query(&self.cx, session, JOINED_SUM).await?.concat();
+        if joined_sum.iter().map(number).ne([0]) {
+            return Err(Error::internal(format!("the sum of a join in the shards is {joined_sum:?}")));
+        }
         let found = self.transfers(session).await?;
         if let Some(id) = lock(&self.history).overtaken.intersection(&found).next() {
             return Err(Error::internal(format!("transfer {id} has committed after it lost its table lock")));

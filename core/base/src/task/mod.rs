@@ -30,9 +30,11 @@
 //! Dropping a task cancels it (up to the point of no return of a commit). A [`Cancel`] handle asks it to
 //! stop with 57014 at its next budget check.
 
+mod join;
 mod subtasks;
 mod watchdog;
 
+pub use join::join_all;
 pub use subtasks::{SubTask, SubTaskBody, SubTaskQueue};
 pub use watchdog::Watchdog;
 

@@ -5,16 +5,12 @@ use crate::state::prepared::Prepared;
 use crate::statement::bind;
 use crate::statement::result::Execution;
 use crate::statement::run::Running;
-use orrery_base::kv::{Isolation, Savepoint, Transaction};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::Result;
+use orrery_base::kv::{Savepoint, Transaction};
 use std::sync::Arc;
 
 /// Each try keeps its locks, so few are needed.
 const TRY_COUNT_MAX: usize = 8;
-
-pub(super) fn may_help(running: &Running<'_>, error: &Error) -> bool {
-    error.code() == SqlState::SERIALIZATION_FAILURE && running.scope.isolation == Isolation::ReadCommitted
-}
 
 /// `start` is the transaction before the statement's first try.
 pub(super) async fn run(
@@ -29,7 +25,7 @@ pub(super) async fn run(
         let ready =
             bind::prepare_to_run(&running.session.db, running.cx, running.scope, prepared, params).await?;
         match running.ready(prepared, &ready, params).await {
-            Err(error) if try_count < TRY_COUNT_MAX && may_help(running, &error) => try_count += 1,
+            Err(error) if try_count < TRY_COUNT_MAX && running.is_passing_conflict(&error) => try_count += 1,
             outcome => return outcome,
         }
     }

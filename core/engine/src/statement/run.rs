@@ -20,7 +20,7 @@ use crate::statement::{
 };
 
 use orrery_base::kv::{Isolation, Transaction};
-use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_base::{Cause, Cx, Error, Result, SqlState, injected_bug};
 use orrery_exec as exec;
 use orrery_types::catalog::triggers::Timing;
 
@@ -390,7 +390,7 @@ impl Running<'_> {
         if !matches!(&*ready.bound, Bound::Ddl(_)) {
             return Err(error);
         }
-        if rebind::may_help(self, &error) {
+        if self.is_passing_conflict(&error) {
             return Box::pin(rebind::run(self, prepared, &params, start)).await;
         }
         Box::pin(tuning_commands::retry_with_freed_name(self, error, start, prepared, params)).await
@@ -655,13 +655,20 @@ impl Running<'_> {
         Ok(Execution::Rows(Rows::of_spool(spool, fields, link)))
     }
 
-    /// Whether the statement restarts on a new snapshot: under READ COMMITTED, after it met a concurrent
-    /// change.
+    /// Whether the statement restarts on a new snapshot.
     pub(crate) fn should_restart(&self, error: &Error) -> bool {
+        self.is_passing_conflict(error) && !self.scope.calls.has_failed
+    }
+
+    /// Whether a new snapshot may get the statement past an error: under READ COMMITTED, after it met a concurrent change.
+    pub(crate) fn is_passing_conflict(&self, error: &Error) -> bool {
+        let is_final = match error.typed_cause() {
+            Some(Cause::TransactionLost) => !injected_bug!(self.cx.hooks(), ShardRestartsLostTransaction),
+            cause => matches!(cause, Some(Cause::RowLeftPartition | Cause::NeedsLeader)),
+        };
         self.scope.isolation == Isolation::ReadCommitted
             && error.code() == SqlState::SERIALIZATION_FAILURE
-            && !error.is_caused_by(orrery_base::Cause::RowLeftPartition)
-            && !self.scope.calls.has_failed
+            && !is_final
     }
 
     /// Runs INSERT, UPDATE or DELETE without RETURNING; how many rows it changed.

@@ -88,7 +88,7 @@ impl Running<'_> {
 
     pub(super) async fn spool_once(&mut self, plan: &Arc<Plan>, context: &ExecContext) -> Result<Spool> {
         let (mut query, mut spool) =
-            (Query::open(plan.clone(), context.clone()), writer(self.state, &self.session.db));
+            (Query::open(plan.clone(), context.clone()).read_whole(), writer(self.state, &self.session.db));
         while let Some(batch) = self.serve_calls(context, query.next(self.cx)).await? {
             spool.push(self.cx, batch).await?;
         }

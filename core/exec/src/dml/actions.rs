@@ -8,6 +8,7 @@ use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{Action, ForeignKey, Table};
 use orrery_types::datum::Datum;
 
+use super::ahead::EventsAhead;
 use super::change::RowsToChange;
 use super::foreign::{Event, converted, must_be_free, must_be_one, must_refer, pick, related};
 use super::tables::{TableChange, Tables};
@@ -34,12 +35,16 @@ impl RowWriter<'_> {
 
     pub(super) async fn work_off(&mut self, cx: &Cx) -> Result<()> {
         let context = &self.runtime.context;
-        let mut event_count = 0;
+        let mut ahead = EventsAhead::default();
         while let Some(referential) = &mut self.referential {
-            if event_count % super::ahead::EVENT_WINDOW == 0 && referential.has_many_sharded_checks(context) {
-                Box::pin(referential.lock_parents_ahead(cx, context)).await?;
+            if ahead.is_used_up() {
+                ahead = match referential.has_many_sharded_checks(context) {
+                    true => Box::pin(referential.work_ahead(cx, context)).await?,
+                    false => EventsAhead::unprepared(referential.queue.len()),
+                };
             }
-            event_count += 1;
+            // A trigger may have made other rows refer to the key since the search.
+            let referring = ahead.take_next().filter(|_| !context.has_nested_writes());
             let Some(event) = referential.queue.pop_front() else { break };
             cx.charge(256).await?;
             if referential.is_skipped(context, &event)?
@@ -72,8 +77,8 @@ impl RowWriter<'_> {
                 }
                 Event::Left { table, referrer, old, new } => {
                     self.is_cascading = true;
-                    self.act(cx, relations, (related(relations, table)?, referrer), &old, new.as_deref())
-                        .await?;
+                    let parent = related(relations, table)?;
+                    self.act(cx, relations, (parent, referrer), &old, new.as_deref(), referring).await?;
                     self.is_cascading = false;
                 }
             }
@@ -81,7 +86,8 @@ impl RowWriter<'_> {
         Ok(())
     }
 
-    /// Does ON UPDATE, or without a `new` key ON DELETE, to the rows that refer to the `old` one.
+    /// Does ON UPDATE, or without a `new` key ON DELETE, to the rows that refer to the `old` one. `referring` are their keys, if those
+    /// were searched for ahead.
     async fn act(
         &mut self,
         cx: &Cx,
@@ -89,12 +95,16 @@ impl RowWriter<'_> {
         (parent, referrer): (&Related, usize),
         old: &[Datum],
         new: Option<&[Datum]>,
+        referring: Option<Vec<Vec<u8>>>,
     ) -> Result<()> {
         let (context, Referrer { table, key }) = (&self.runtime.context, &parent.referrers[referrer]);
         let action = if new.is_some() { key.on_update } else { key.on_delete };
         let child = related(relations, *table)?;
         if matches!(action, Action::NoAction | Action::Restrict) {
-            return must_be_free(cx, context, &parent.table, (&child.table, key), action, old).await;
+            return match referring.is_some_and(|keys| keys.is_empty()) {
+                true => Ok(()),
+                false => must_be_free(cx, context, &parent.table, (&child.table, key), action, old).await,
+            };
         }
         let target = Target::for_writing(context, &child.table, &child.generated);
         let for_child =
@@ -108,7 +118,7 @@ impl RowWriter<'_> {
         self.begin_operation(cx, child.table.id.0, occasion).await?;
         self.set_assigned(columns.iter().copied());
         let lock = if deletes { RowLock::Update } else { RowLock::NoKeyUpdate };
-        let mut referrers = Referrers::new(&target, key, &wanted, lock);
+        let mut referrers = Referrers::new(&target, key, &wanted, lock).with_found(referring);
         while let Some(ReferringRow { key: row_key, row, is_newer }) = referrers.next(cx).await? {
             // The snapshot has another version of it (FK3).
             if is_newer && context.txn.isolation() != Isolation::ReadCommitted {

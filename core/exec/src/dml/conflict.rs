@@ -36,7 +36,7 @@ pub(super) struct Upsert<'a> {
     rules: Rules<'a>,
     arbiters: &'a Arbiters,
     update: &'a ConflictUpdate,
-    lock: RowLock,
+    pub(super) lock: RowLock,
     /// Keys of the rows that the statement inserted or changed (UPS3).
     pub(super) touched: BTreeSet<Vec<u8>>,
 }

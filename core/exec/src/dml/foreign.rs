@@ -23,7 +23,7 @@ use crate::build::CopiedColumns;
 use crate::calls::ChunkRequest;
 use crate::entries::{EntryScan, may_have_long_keys};
 use crate::methods::{IndexAccess, exclusion};
-use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Wait};
+use orrery_base::kv::{KeyRange, Lookup, ReadMode, RowLock, Scan, Wait};
 use orrery_base::long_values::ColumnSet;
 use orrery_base::{Cause, Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::functions::cast::cast_datum;
@@ -61,7 +61,7 @@ pub(crate) struct Constraint<'a> {
     /// DEFERRABLE, INITIALLY DEFERRED
     pub(super) timing: (bool, bool),
     /// Whether it looks at rows only: actions do not wait.
-    may_wait: bool,
+    pub(super) may_wait: bool,
 }
 
 impl<'a> Constraint<'a> {
@@ -616,21 +616,44 @@ pub(super) async fn referring(
     columns: &[usize],
     values: &[Datum],
 ) -> Result<Vec<Vec<u8>>> {
-    let path = prefix_tree(table, columns);
-    let (tree, mut range) = (path.as_ref().map_or(table.tree, |path| path.0), KeyRange::all());
-    if let Some((_, order)) = &path {
-        let mut prefix = Vec::new();
-        for &(ordinal, descending) in &order[..columns.len()] {
-            let place = columns.iter().position(|column| *column == ordinal).unwrap_or(0);
-            encode::push_key(&mut prefix, &values[place], table.columns[ordinal].ty, descending)?;
-        }
-        range = KeyRange::prefix(&prefix);
-    }
-    let target = Target::new(context, table);
-    let mut scan = match may_have_long_keys(table, tree) {
-        true => EntryScan::open(&context.txn, tree, range, ReadMode::Current, false),
-        false => context.txn.scan(tree, range, ReadMode::Current, false)?,
+    let scan = scan_for_referring(context, table, columns, values)?;
+    referring_in(cx, context, table, columns, values, scan).await
+}
+
+/// The first half of [`referring`].
+pub(super) fn scan_for_referring(
+    context: &ExecContext,
+    table: &Table,
+    columns: &[usize],
+    values: &[Datum],
+) -> Result<Box<dyn Scan>> {
+    let Some((tree, order)) = prefix_tree(table, columns) else {
+        return context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false);
     };
+    let mut prefix = Vec::new();
+    for &(ordinal, descending) in &order[..columns.len()] {
+        let place = columns.iter().position(|column| *column == ordinal).unwrap_or(0);
+        encode::push_key(&mut prefix, &values[place], table.columns[ordinal].ty, descending)?;
+    }
+    let range = KeyRange::prefix(&prefix);
+    match may_have_long_keys(table, tree) {
+        true => Ok(EntryScan::open(&context.txn, tree, range, ReadMode::Current, false)),
+        false => context.txn.scan(tree, range, ReadMode::Current, false),
+    }
+}
+
+/// The second half.
+pub(super) async fn referring_in(
+    cx: &Cx,
+    context: &ExecContext,
+    table: &Arc<Table>,
+    columns: &[usize],
+    values: &[Datum],
+    mut scan: Box<dyn Scan>,
+) -> Result<Vec<Vec<u8>>> {
+    let path = prefix_tree(table, columns);
+    let tree = path.as_ref().map_or(table.tree, |(tree, _)| *tree);
+    let target = Target::new(context, table);
     let (mut found, mut more) = (Vec::new(), true);
     while more {
         let mut pairs = CopiedColumns::new(if tree == table.tree {

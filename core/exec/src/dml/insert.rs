@@ -27,6 +27,7 @@ use orrery_types::catalog::triggers::Operation;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
+use std::collections::BTreeSet;
 
 /// Runs `INSERT … VALUES` of one row for each row of `params` (of the source's parameter types), as one statement; `None`
 /// when the statement is of another shape. RETURNING gives nothing here.
@@ -153,6 +154,11 @@ pub(super) async fn insert_batch(
         Box::pin(target.lock_entries_ahead(cx, rows.iter().map(|row| [None, Some(&row[..])]).collect()))
             .await?;
     }
+    let mut skipped = BTreeSet::new();
+    if let Some(arbiters) = statement.skip.filter(|_| target.is_sharded()) {
+        let update_lock = upsert.as_ref().map(|upsert| upsert.lock);
+        skipped = Box::pin(target.settle_conflicts_ahead(cx, &rows, arbiters, update_lock)).await?;
+    }
     let mut inserted = Inserted::default();
     let width = target.types.len();
     let reads_old = statement
@@ -187,6 +193,9 @@ pub(super) async fn insert_batch(
             if reads_old {
                 inserted.old_rows.push(old.unwrap_or_else(|| vec![Datum::Null; width]));
             }
+            continue;
+        }
+        if skipped.contains(&at) {
             continue;
         }
         // A row that is skipped leaves no lock on the key that it found.

@@ -1,5 +1,6 @@
 //! Finds and locks the rows that refer to a key which is going away.
 
+use super::ahead::EVENT_WINDOW;
 use super::foreign::referring;
 use super::inexact_keys::{referring_rows, refers_to};
 use super::target::{Newest, Target};
@@ -45,6 +46,11 @@ impl<'a> Referrers<'a> {
         }
     }
 
+    /// Begins with the result of a search that was made ahead.
+    pub(super) fn with_found(self, keys: Option<Vec<Vec<u8>>>) -> Self {
+        Referrers { needs_search: keys.is_none(), keys: keys.unwrap_or_default(), ..self }
+    }
+
     pub(super) async fn next(&mut self, cx: &Cx) -> Result<Option<ReferringRow>> {
         let Referrers { target, foreign_key, values, lock, .. } = *self;
         let table = target.table;
@@ -61,6 +67,14 @@ impl<'a> Referrers<'a> {
                 self.keys.extend(found);
             }
             let Some(key) = self.keys.get(self.visited_count) else { return Ok(None) };
+            // A check stops at the first row, and an action changes them all.
+            if lock != RowLock::KeyShare
+                && self.visited_count.is_multiple_of(EVENT_WINDOW)
+                && target.is_sharded()
+            {
+                let next = self.keys[self.visited_count..].iter().take(EVENT_WINDOW);
+                Box::pin(target.lock_rows_ahead(cx, next.cloned().collect(), lock)).await?;
+            }
             self.visited_count += 1;
             cx.charge(256).await?;
             target.context.spill_writes(cx).await?;

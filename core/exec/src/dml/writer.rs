@@ -163,7 +163,7 @@ impl<'a> RowWriter<'a> {
         }
         let mut columns = columns_of(new_rows, &target.types)?;
         let checks = self.before(cx, rules, Written::Updated, &mut columns, new_rows.len()).await?;
-        if target.has_sharded_unique_index() {
+        if target.is_sharded() {
             let changes =
                 found.rows.iter().zip(&*new_rows).map(|(old, new)| [Some(&old[..]), Some(&new[..])]);
             Box::pin(target.lock_entries_ahead(cx, changes.collect())).await?;

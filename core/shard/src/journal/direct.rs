@@ -3,9 +3,10 @@
 
 use super::Journal;
 use crate::host::Volume;
-use crate::wait::{Monitor, join_all};
+use crate::wait::Monitor;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::task::IoRequest;
+use orrery_base::task::join_all;
 use orrery_base::{AlignedBuf, Cx, injected_bug, probe};
 use std::sync::Arc;
 

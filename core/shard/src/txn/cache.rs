@@ -8,7 +8,8 @@ use crate::key::Key;
 use orrery_base::Timestamp;
 use std::collections::BTreeMap;
 
-const BYTES_MAX: usize = 16 << 20;
+/// The cache has two generations of about this size.
+const GENERATION_BYTES: usize = 8 << 20;
 /// Reads that were named and never loaded are forgotten beyond this number.
 const MISSING_COUNT_MAX: usize = 256;
 
@@ -31,8 +32,10 @@ pub(super) struct Read {
 
 #[derive(Default)]
 pub(super) struct Cache {
-    values: BTreeMap<Read, Committed>,
-    bytes: usize,
+    young: BTreeMap<Read, Committed>,
+    young_bytes: usize,
+    /// A value of `young` hides one of these.
+    old: BTreeMap<Read, Committed>,
     /// By the number that the reader was given.
     missing: BTreeMap<u64, Read>,
     missing_count: u64,
@@ -42,27 +45,31 @@ pub(super) struct Cache {
 
 impl Cache {
     pub fn get(&self, read: &Read) -> Option<&Committed> {
-        self.values.get(read)
+        self.young.get(read).or_else(|| self.old.get(read))
     }
 
     pub fn insert(&mut self, read: Read, found: Committed) {
-        self.bytes += held_bytes(&read.key, &found.value);
-        self.values.insert(read, found);
+        self.young_bytes += held_bytes(&read.key, &found.value);
+        self.young.insert(read, found);
     }
 
     pub fn remove(&mut self, read: &Read) {
-        self.values.remove(read);
+        self.young.remove(read);
+        self.old.remove(read);
     }
 
     pub fn retain(&mut self, is_kept: impl Fn(&Key) -> bool) {
-        self.values.retain(|read, _| is_kept(&read.key));
-        self.bytes = self.values.iter().map(|(read, found)| held_bytes(&read.key, &found.value)).sum();
+        self.young.retain(|read, _| is_kept(&read.key));
+        self.old.retain(|read, _| is_kept(&read.key));
+        self.young_bytes = self.young.iter().map(|(read, found)| held_bytes(&read.key, &found.value)).sum();
     }
 
     /// Makes room before a load. A value must stay until its reader has asked again, so no insert does this.
+    /// The latest values stay too, since a statement has fetched them ahead of their use.
     pub fn trim(&mut self) {
-        if self.bytes > BYTES_MAX {
-            self.retain(|_| false);
+        if self.young_bytes > GENERATION_BYTES {
+            self.old = std::mem::take(&mut self.young);
+            self.young_bytes = 0;
         }
     }
 

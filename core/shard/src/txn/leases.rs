@@ -368,8 +368,7 @@ impl Leases {
 }
 
 pub(crate) fn leases_lost() -> Error {
-    Error::new(
-        SqlState::SERIALIZATION_FAILURE,
+    Error::transaction_lost(
         "the transaction has lost its table locks, because this node lost the cluster's leader",
     )
 }

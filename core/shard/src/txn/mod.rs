@@ -72,11 +72,13 @@ impl Transactions {
 pub struct Committed {
     pub value: Option<Bytes>,
     pub time: Timestamp,
+    /// It is a staged write of the reader itself, and has no time yet.
+    pub is_own: bool,
 }
 
 impl From<Found> for Committed {
-    fn from(Found { value, time, .. }: Found) -> Committed {
-        Committed { value, time }
+    fn from(Found { value, time, is_own, .. }: Found) -> Committed {
+        Committed { value, time, is_own }
     }
 }
 

@@ -5,11 +5,10 @@ use super::Coordinator;
 use crate::key::Key;
 use crate::message::{self, AsOwner, ReadTime, ScanOutput, ScannedRow};
 use crate::router::Backoff;
-use crate::wait::join_all;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{Flow, KeyRange, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
 use orrery_base::sharding::ShardedTree;
-use orrery_base::task::lock;
+use orrery_base::task::{join_all, lock};
 use orrery_base::{BoxFuture, Cx, Result, Timestamp, buggify, probe};
 use orrery_store::sharded::StatementView;
 use std::collections::VecDeque;
@@ -130,6 +129,10 @@ impl Coordinator {
 }
 
 impl Scan for ShardScan {
+    fn read_ahead<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.fill(cx))
+    }
+
     fn next_batch<'a>(&'a mut self, cx: &'a Cx, sink: &'a mut dyn RowSink) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             loop {

@@ -5,7 +5,7 @@ use crate::key::{Item, Keyed, take_batch};
 use crate::map::Shard;
 use crate::message::{Request, ShardRequest};
 use crate::router::{Backoff, Router};
-use crate::wait::join_all;
+use orrery_base::task::join_all;
 use orrery_base::{Cx, Result, injected_bug};
 use std::collections::BTreeMap;
 use std::sync::Arc;

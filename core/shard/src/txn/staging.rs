@@ -8,9 +8,8 @@ use crate::message::{
     OwnWrites, PrepareStaged, Request, Resolve, ShardRequest, Stage, StagedShare, UnlockStaged,
 };
 use crate::router::Router;
-use crate::wait::join_all;
-use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, SqlState, Timestamp, buggify, stored};
+use orrery_base::task::{join_all, lock};
+use orrery_base::{Cx, Error, Result, Timestamp, buggify, stored};
 use std::collections::BTreeMap;
 
 /// A transaction flushes when it has this part of the memory that it may take, since a statement looks only
@@ -218,9 +217,6 @@ impl Coordinator {
 }
 
 fn staged_writes_lost() -> Error {
-    Error::new(
-        SqlState::SERIALIZATION_FAILURE,
-        "the shards do not have all changes of this large transaction",
-    )
-    .with_hint("Roll it back, and run it again.")
+    Error::transaction_lost("the shards do not have all changes of this large transaction")
+        .with_hint("Roll it back, and run it again.")
 }

@@ -3,9 +3,9 @@
 use super::cache::{Cache, Read, Validity};
 use super::scan::ScanOptions;
 use super::versions::ShardVersions;
-use super::{Committed, Coordinator, LockOptions, LockView, send};
+use super::{Committed, Coordinator, LockOptions, LockView, State, send};
 use crate::host::METADATA;
-use crate::key::{Item, Key};
+use crate::key::{Item, Key, value_bytes};
 use crate::message::{Import, NewTree, ReadTime, ScanOutput};
 use crate::router::Router;
 use crate::wait::unless;
@@ -20,8 +20,25 @@ use orrery_store::sharded::{
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
-/// So many requests for locks are under way at once.
-const LOCK_WINDOW: usize = 4096;
+/// How many keys are locked or read at once. Each answer has a row, so that depends on the size of the rows so far.
+struct Window {
+    key_count: usize,
+}
+
+impl Window {
+    const FIRST: Window = Window { key_count: 128 };
+    const KEY_COUNT_MAX: usize = 4096;
+    const BYTES: usize = 4 << 20;
+
+    /// Takes the next keys from the front of `keys`, unless none is left.
+    fn take<'a, T>(&self, keys: &mut &'a [T]) -> Option<&'a [T]> {
+        keys.split_off(..keys.len().min(self.key_count)).filter(|taken| !taken.is_empty())
+    }
+
+    fn adapt(&mut self, key_count: usize, value_bytes: usize) {
+        self.key_count = (Window::BYTES / (value_bytes / key_count).max(1)).clamp(1, Window::KEY_COUNT_MAX);
+    }
+}
 
 pub(crate) struct SqlTxn {
     txn: Arc<Coordinator>,
@@ -69,16 +86,42 @@ impl SqlTxn {
         }
     }
 
-    async fn fetch(&self, cx: &Cx, keys: Vec<Key>, validity: Validity) -> Result<()> {
+    /// Puts values into the cache, and returns their size. Either all are of one snapshot, or all are the newest.
+    async fn fetch(&self, cx: &Cx, reads: Vec<Read>) -> Result<usize> {
+        let Some(&Read { validity, .. }) = reads.first() else { return Ok(0) };
         let mark_limit = match validity {
             Validity::Snapshot { statement, .. } => statement.unwrap_or(0),
             Validity::Locked { .. } | Validity::Unlocked { .. } => u32::MAX,
         };
         let own = lock(&self.txn.state).own_writes(self.txn.id, mark_limit)?;
-        for (found, key) in
-            self.txn.read_all(cx, &keys, self.read_time(validity), own).await?.into_iter().zip(keys)
+        let keys = Vec::from_iter(reads.iter().map(|read| read.key.clone()));
+        let values = self.txn.read_all(cx, &keys, self.read_time(validity), own).await?;
+        let byte_count = values.iter().map(|found| value_bytes(&found.value)).sum();
+        for (read, found) in reads.into_iter().zip(values) {
+            self.keep(cx, read, found).await?;
+        }
+        Ok(byte_count)
+    }
+
+    /// Fetches the newest versions of keys whose locks took no request, and so have brought no rows.
+    async fn fetch_locked(&self, cx: &Cx, keys: Vec<(Key, RowLock)>, statement: u32) -> Result<()> {
+        let mut reads = Vec::from_iter(
+            keys.into_iter().map(|(key, _)| Read { key, validity: Validity::Locked { statement } }),
+        );
         {
-            self.keep(cx, Read { key, validity }, found).await?;
+            let state = lock(&self.txn.state);
+            let cache = lock(&self.cache);
+            reads.retain(|read| !state.buffer.has_write_of(&read.key) && cache.get(read).is_none());
+        }
+        // Until writes are staged, a leader on this node is read without a request.
+        if lock(&self.txn.state).staging.is_none() {
+            reads.retain(|read| self.txn.all.local_leader(&read.key).is_none());
+        }
+        let mut unread = &reads[..];
+        let mut window = Window::FIRST;
+        while let Some(next) = window.take(&mut unread) {
+            lock(&self.cache).trim();
+            window.adapt(next.len(), self.fetch(cx, next.to_vec()).await?);
         }
         Ok(())
     }
@@ -99,14 +142,14 @@ impl SqlTxn {
         is_held
     }
 
-    /// Returns whether all locks were granted.
+    /// Returns the size of the rows, or `None` if a lock was refused.
     async fn lock_keys(
         &self,
         cx: &Cx,
         keys: &[(Key, RowLock)],
         waits: bool,
         view: StatementView,
-    ) -> Result<bool> {
+    ) -> Result<Option<usize>> {
         let own = lock(&self.txn.state).own_writes(self.txn.id, u32::MAX)?;
         let has_staged = own.is_some();
         let locking =
@@ -117,17 +160,30 @@ impl SqlTxn {
             }
             None => locking.await?,
         };
+        let statement = view.statement_start;
+        let mut byte_count = 0;
         for ((key, _), found) in keys.iter().zip(answers) {
-            let Some(found) = found else { return Ok(false) };
-            if found.time <= view.snapshot && !has_staged {
+            let Some(found) = found else { return Ok(None) };
+            byte_count += value_bytes(&found.value);
+            if found.time <= view.snapshot && !found.is_own {
                 // The newest version is also that of the snapshot, and the lock has confirmed that time (SHARD2).
-                let validity = Validity::Snapshot { time: view.snapshot, statement: None };
+                let validity =
+                    Validity::Snapshot { time: view.snapshot, statement: has_staged.then_some(statement) };
                 lock(&self.cache).insert(Read { key: key.clone(), validity }, found.clone());
             }
-            let validity = Validity::Locked { statement: view.statement_start };
-            self.keep(cx, Read { key: key.clone(), validity }, found).await?;
+            self.keep(cx, Read { key: key.clone(), validity: Validity::Locked { statement } }, found).await?;
         }
-        Ok(true)
+        Ok(Some(byte_count))
+    }
+}
+
+impl State {
+    /// For how long the newest version of a key may be used.
+    fn validity_of_newest(&self, key: &Key, statement: u32) -> Validity {
+        match self.buffer.get(key).and_then(|held| held.strongest_lock()) {
+            Some(_) => Validity::Locked { statement },
+            None => Validity::Unlocked { statement, request_count: self.request_count },
+        }
     }
 }
 
@@ -159,10 +215,7 @@ impl ShardedTxn for SqlTxn {
             ReadMode::Snapshot => {
                 Validity::Snapshot { time: view.snapshot, statement: has_staged.then_some(statement) }
             }
-            ReadMode::Current if held.and_then(|held| held.strongest_lock()).is_some() => {
-                Validity::Locked { statement }
-            }
-            ReadMode::Current => Validity::Unlocked { statement, request_count: state.request_count },
+            ReadMode::Current => state.validity_of_newest(&key, statement),
         };
         drop(state);
         // A version that this node has not published yet takes a load, which waits for that.
@@ -187,14 +240,26 @@ impl ShardedTxn for SqlTxn {
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let PageNo(number) = missing.page_no;
-            let (keys, validity) = {
+            let (missing, announced) = {
                 let mut cache = lock(&self.cache);
                 cache.trim();
-                let Some(Read { key, validity }) = cache.take_missing(number) else { return Ok(()) };
-                let is_announced = !matches!(validity, Validity::Locked { .. }) && cache.ahead.contains(&key);
-                (if is_announced { std::mem::take(&mut cache.ahead) } else { vec![key] }, validity)
+                let Some(missing) = cache.take_missing(number) else { return Ok(()) };
+                let announced = cache.ahead.contains(&missing.key).then(|| std::mem::take(&mut cache.ahead));
+                (missing, announced.unwrap_or_default())
             };
-            self.fetch(cx, keys, validity).await
+            // The keys that were announced with this one are read in the same way.
+            let like_missing = |key: Key| {
+                let validity = match missing.validity {
+                    Validity::Snapshot { .. } => missing.validity,
+                    Validity::Locked { statement } | Validity::Unlocked { statement, .. } => {
+                        lock(&self.txn.state).validity_of_newest(&key, statement)
+                    }
+                };
+                Read { key, validity }
+            };
+            let others = announced.into_iter().filter(|key| *key != missing.key).map(like_missing);
+            let reads = Vec::from_iter(others.chain([missing.clone()]));
+            self.fetch(cx, reads).await.map(drop)
         })
     }
 
@@ -259,9 +324,9 @@ impl ShardedTxn for SqlTxn {
         if let Some(own) = state.buffer.get(&key).and_then(|held| held.write_before(u32::MAX)) {
             return own.is_none();
         }
-        // The caller has just locked a row of its snapshot. Another's deletion of that would have a commit time.
+        // The caller has just locked the row, so the cache has it.
         let read = Read { key, validity: Validity::Locked { statement: access.view.statement_start } };
-        let is_own_deletion = |found: &Committed| found.value.is_none() && found.time == Timestamp::ZERO;
+        let is_own_deletion = |found: &Committed| found.is_own && found.value.is_none();
         let has_staged = state.staging.is_some();
         drop(state);
         has_staged && lock(&self.cache).get(&read).is_some_and(is_own_deletion)
@@ -279,14 +344,21 @@ impl ShardedTxn for SqlTxn {
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            lock(&self.cache).trim();
-            let mut keys =
-                Vec::from_iter(rows.into_iter().map(|row| (Key::new(&row.tree, &row.key), row.mode)));
-            keys.retain(|(key, mode)| !self.try_lock_key(key, *mode, view));
-            for window in keys.chunks(LOCK_WINDOW) {
-                if !self.lock_keys(cx, window, wait == Wait::Block, view).await? {
+            let is_batch = rows.len() > 1;
+            let keys = rows.into_iter().map(|row| (Key::new(&row.tree, &row.key), row.mode));
+            let (granted, wanted): (Vec<_>, Vec<_>) =
+                keys.partition(|(key, mode)| self.try_lock_key(key, *mode, view));
+            let mut unasked = &wanted[..];
+            let mut window = Window::FIRST;
+            while let Some(next) = window.take(&mut unasked) {
+                lock(&self.cache).trim();
+                let Some(byte_count) = self.lock_keys(cx, next, wait == Wait::Block, view).await? else {
                     return Ok(false);
-                }
+                };
+                window.adapt(next.len(), byte_count);
+            }
+            if is_batch && !granted.is_empty() {
+                Box::pin(self.fetch_locked(cx, granted, view.statement_start)).await?;
             }
             Ok(true)
         })

@@ -1,0 +1,137 @@
+//! Takes the locks of `INSERT … ON CONFLICT` for a batch of rows. Which those are depends on the keys that are taken.
+
+use super::{LOCK_COUNT_MIN, lock_all};
+use crate::dml::target::{Newest, Target};
+use orrery_base::kv::{self, Isolation, ReadMode, RowLock};
+use orrery_base::sharding::WantedLock;
+use orrery_base::{Cx, Result, TreeId};
+use orrery_plan::Arbiters;
+use orrery_types::datum::Datum;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A row that is to be inserted.
+struct Proposal {
+    /// Its place in the batch.
+    place: usize,
+    /// Its unique keys that decide whether it conflicts, and its other ones.
+    arbiter_keys: Vec<WantedLock>,
+    other_keys: Vec<WantedLock>,
+}
+
+/// A row that has one of the arbiter keys of a proposal.
+struct Holder {
+    row_key: Vec<u8>,
+    /// It keeps that key from going away.
+    key_lock: WantedLock,
+}
+
+impl Target<'_> {
+    /// `update_lock` is what DO UPDATE takes on a row that it meets. Without one, this returns the places of rows that DO NOTHING
+    /// skips, and so need no further look.
+    pub(in crate::dml) async fn settle_conflicts_ahead(
+        &self,
+        cx: &Cx,
+        rows: &[Vec<Datum>],
+        arbiters: &Arbiters,
+        update_lock: Option<RowLock>,
+    ) -> Result<BTreeSet<usize>> {
+        if rows.len() < LOCK_COUNT_MIN {
+            return Ok(BTreeSet::new());
+        }
+        let is_arbiter = |wanted: &WantedLock| match wanted.tree == self.table.tree {
+            true => arbiters.has_primary(),
+            false => arbiters.has_index(wanted.tree),
+        };
+        let propose = |(place, row): (usize, &Vec<Datum>)| {
+            let (arbiter_keys, other_keys) = self.unique_keys(row).partition(is_arbiter);
+            Proposal { place, arbiter_keys, other_keys }
+        };
+        let proposals = Vec::from_iter(rows.iter().enumerate().map(propose));
+        self.read_arbiter_keys(cx, &proposals).await?;
+        let mut new = Vec::new();
+        let mut met = Vec::new();
+        for proposal in proposals {
+            match self.holder_of(cx, &proposal).await? {
+                Some(holder) => met.push((proposal.place, holder)),
+                None => new.push(proposal),
+            }
+        }
+        let mut skipped = BTreeSet::new();
+        match update_lock {
+            Some(mode) => self.lock_holders(cx, met, mode).await?,
+            // At the other levels a row is skipped only if the snapshot has its holder.
+            None if self.context.txn.isolation() == Isolation::ReadCommitted => {
+                skipped = self.confirm_holders(cx, met).await?
+            }
+            None => {}
+        }
+        self.lock_new_keys(cx, &new).await.map(|()| skipped)
+    }
+
+    async fn read_arbiter_keys(&self, cx: &Cx, proposals: &[Proposal]) -> Result<()> {
+        let mut by_tree = BTreeMap::<TreeId, Vec<&[u8]>>::new();
+        for wanted in proposals.iter().flat_map(|proposal| &proposal.arbiter_keys) {
+            by_tree.entry(wanted.tree).or_default().push(&wanted.key);
+        }
+        for (tree, keys) in by_tree {
+            kv::read_ahead_in_shards(cx, &*self.context.txn, tree, &keys, ReadMode::Current).await?;
+        }
+        Ok(())
+    }
+
+    async fn holder_of(&self, cx: &Cx, proposal: &Proposal) -> Result<Option<Holder>> {
+        cx.charge(256).await?;
+        for WantedLock { tree, key, .. } in &proposal.arbiter_keys {
+            if let Newest::Row(value, _) = self.newest(cx, *tree, key, ReadMode::Current).await? {
+                let row_key = if *tree == self.table.tree { key.clone() } else { value };
+                let key_lock = WantedLock { tree: *tree, key: key.clone(), mode: RowLock::KeyShare };
+                return Ok(Some(Holder { row_key, key_lock }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Locks the rows that DO UPDATE meets. A locked entry need not be read again each time that it is looked at.
+    async fn lock_holders(&self, cx: &Cx, met: Vec<(usize, Holder)>, mode: RowLock) -> Result<()> {
+        let tree = self.table.tree;
+        let mut wanted = BTreeSet::new();
+        for (_, Holder { row_key, key_lock }) in met {
+            wanted.insert(WantedLock { tree, key: row_key, mode });
+            wanted.extend((key_lock.tree != tree).then_some(key_lock));
+        }
+        lock_all(cx, self.context, wanted).await.map(drop)
+    }
+
+    /// Returns the places whose keys are taken, and that nobody is about to give up. It leaves no lock.
+    async fn confirm_holders(&self, cx: &Cx, met: Vec<(usize, Holder)>) -> Result<BTreeSet<usize>> {
+        let unlocked = self.context.txn.savepoint();
+        let mut confirmed = BTreeSet::new();
+        if lock_all(cx, self.context, met.iter().map(|(_, holder)| holder.key_lock.clone()).collect()).await?
+        {
+            for (place, Holder { key_lock, .. }) in met {
+                if let Newest::Row(..) =
+                    self.newest(cx, key_lock.tree, &key_lock.key, ReadMode::Current).await?
+                {
+                    confirmed.insert(place);
+                }
+            }
+            self.context.txn.rollback_to(unlocked);
+        }
+        Ok(confirmed)
+    }
+
+    /// Locks all unique keys of the rows that meet none, unless another transaction has just taken one.
+    async fn lock_new_keys(&self, cx: &Cx, new: &[Proposal]) -> Result<()> {
+        let unlocked = self.context.txn.savepoint();
+        let wanted = new.iter().flat_map(|proposal| proposal.arbiter_keys.iter().chain(&proposal.other_keys));
+        if lock_all(cx, self.context, wanted.cloned().collect()).await? {
+            for proposal in new {
+                if self.holder_of(cx, proposal).await?.is_some() {
+                    self.context.txn.rollback_to(unlocked);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}
