@@ -96,7 +96,7 @@ impl Message {
         match &self.body {
             Body::Raft { envelope, .. } => envelope.is_bulk(),
             Body::Call { call, .. } => matches!(call, Call::Shard { request, .. } if !request.is_small()),
-            Body::Answer { reply, .. } => reply.byte_count() > 0,
+            Body::Answer { reply, .. } => reply.byte_count() > shard::SMALL_BYTES_MAX,
             Body::Working { .. } | Body::Quiet { .. } | Body::MapChanged {} => false,
         }
     }

@@ -39,7 +39,7 @@ requests! {
 
 /// A request with at most so many keys and bytes of rows is small.
 const SMALL_KEY_COUNT_MAX: usize = 16;
-const SMALL_BYTES_MAX: usize = 2 << 10;
+pub(super) const SMALL_BYTES_MAX: usize = 2 << 10;
 
 impl ShardRequest {
     /// Whether this is a step of a short transaction, which should not queue behind entries and snapshots.
