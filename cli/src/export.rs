@@ -24,7 +24,7 @@ const SCRIPT_FILE: &str = "schema.sql";
 const ATTACHED_SETTINGS: &str = "SET statement_timeout = 0; SET lock_timeout = 0; SET transaction_timeout = 0;
     SET idle_in_transaction_session_timeout = 0; SET role = none; SET search_path = \"$user\", public;
     SET timezone = 'UTC'; SET datestyle = 'ISO, MDY'; SET intervalstyle = postgres; SET extra_float_digits = 1;
-    SET bytea_output = hex";
+    SET bytea_output = hex; SET default_transaction_isolation = 'read committed'";
 
 /// Exports the database at `path`, into the folder `to` or to standard output.
 ///
