@@ -46,8 +46,10 @@ impl Script {
 
     /// The two nodes still reach each other. Returns `None` if the metadata group would lose its majority too.
     fn cut_off_a_majority(&mut self) -> Result<Option<Loss>, SeedOutcome> {
-        // The survivor gets all that was acknowledged.
-        self.advance(1_000_000)?;
+        // The survivor gets all that was acknowledged, once it hears its leader again.
+        let stalls =
+            self.world.machines.iter().map(|machine| machine.deaf_until.max(machine.skips_ticks_until));
+        self.advance(stalls.max().unwrap_or(0).saturating_sub(self.world.now) + 1_000_000)?;
         self.until_done("choosing a shard to lose", |client| Box::pin(client.choose_loss()))?;
         let Some(loss) = lock(&self.history).loss else { return Ok(None) };
         lock(&self.history).is_calm = false;
