@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from nodes import cluster_in, until
+from nodes import NODES, cluster_in, until
 from psycopg import errors
 
 ROW_COUNT = 200
@@ -42,7 +42,7 @@ STATEMENTS = [
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with cluster_in(tmp_path_factory.mktemp("bulk"), "--election-timeout", "5s") as made:
+    with cluster_in(tmp_path_factory.mktemp("bulk"), "--election-timeout", "2s", "-o", "memory=32MB") as made:
         made.found()
         made.value(TABLES.format("plain"))
         made.value(TABLES.format("sharded") + SHARD)
@@ -83,3 +83,66 @@ def test_skipped_rows_wait_for_a_deletion_and_keep_no_lock(cluster):
         other.execute("COMMIT")
         assert inserting.result().rowcount == 1
     cluster.value("UPDATE sharded.notes SET (user_id, tag) = (7, 't7') WHERE id = 7")
+
+
+def upsert(*numbers):
+    return f"INSERT INTO sharded.users SELECT n, 'u' || n FROM unnest(ARRAY{list(numbers)}) n ON CONFLICT (id) DO UPDATE SET id = users.id"
+
+
+@pytest.mark.parametrize(
+    ("first", "batch", "second"),
+    [
+        (upsert(1), upsert(1, 1000, 1001, 1002), upsert(1000)),
+        (upsert(-1), upsert(-1, 1, 2, 3), upsert(2)),
+        (
+            "UPDATE sharded.orders SET code = code WHERE user_id = 1",
+            "DELETE FROM sharded.users WHERE id BETWEEN 1 AND 9",
+            "UPDATE sharded.notes SET tag = tag WHERE id = 2",
+        ),
+    ],
+)
+def test_a_batch_that_waits_has_no_lock_from_further_on(cluster, first, batch, second):
+    with ThreadPoolExecutor() as pool, cluster.connect(1) as waiter, cluster.connect(2) as holder, waiter.transaction(force_rollback=True):
+        with holder.transaction(force_rollback=True):
+            holder.execute(first)
+            waiting = pool.submit(waiter.execute, batch)
+            until(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted", 1))
+            holder.execute(second)
+        waiting.result()
+
+
+def test_a_row_that_repeats_one_of_its_batch_keeps_no_lock(cluster):
+    with cluster.connect(1) as inserter, cluster.connect(2, "-c lock_timeout=60s") as other, inserter.transaction(force_rollback=True):
+        inserter.execute("INSERT INTO sharded.users SELECT 1000 + n / 2, 'k' || n FROM generate_series(0, 9) n ON CONFLICT DO NOTHING")
+        with other.transaction(force_rollback=True):
+            other.execute("INSERT INTO sharded.users VALUES (2000, 'k1')")
+
+
+def test_a_cascade_finds_a_row_that_an_earlier_action_has_changed(cluster):
+    with cluster.connect(1) as client, client.transaction(force_rollback=True):
+        client.execute("""CREATE TABLE p (id int PRIMARY KEY, k int UNIQUE);
+            CREATE TABLE c (id int PRIMARY KEY, x int DEFAULT 3 REFERENCES p (k) ON DELETE SET DEFAULT REFERENCES p ON DELETE CASCADE);
+            CREATE INDEX ON c (x); ALTER TABLE p SHARD BY HASH; ALTER TABLE c SHARD BY HASH;
+            INSERT INTO p VALUES (1, 5), (2, 22), (3, 33), (5, 55), (7, 3); INSERT INTO c VALUES (1, 5)""")
+        assert rows_of(client, "DELETE FROM p WHERE id <= 3; TABLE c") == []
+
+
+def test_rows_that_are_too_large_for_one_batch_still_conflict(cluster):
+    cluster.value("CREATE TABLE wide (id int PRIMARY KEY, body text); ALTER TABLE wide SHARD BY HASH")
+    cluster.value("INSERT INTO wide SELECT n, repeat('x', 100000) FROM generate_series(1, 100) n")
+    with cluster.connect(2) as client:
+        assert client.execute("INSERT INTO wide SELECT generate_series(1, 110) ON CONFLICT DO NOTHING").rowcount == 10
+
+
+def test_a_statement_of_a_transaction_that_has_lost_its_locks_is_not_restarted(cluster):
+    lost = NODES[-1]
+    for shard in cluster.value("SELECT array_agg(DISTINCT shard) FROM orrery.shards"):
+        cluster.value(f"ALTER SYSTEM MOVE LEADER OF SHARD {shard} TO NODE {lost}")
+    until(lambda: cluster.value(f"SELECT bool_and(leader = {lost}) FROM orrery.shards"))
+    with cluster.connect(1) as client:
+        client.execute("BEGIN; UPDATE sharded.notes SET tag = 'lost' WHERE id = 1")
+        cluster.kill(lost)
+        # This outgrows the memory, so the transaction stages its locks.
+        with pytest.raises(errors.SerializationFailure, match="lost a row lock"):
+            client.execute("INSERT INTO sharded.notes (id) SELECT generate_series(1000, 9000)")
+    cluster.start(lost)

@@ -309,7 +309,8 @@ pub trait Sharding: Send + Sync {
         pushdown: &Pushdown,
     ) -> Result<Box<dyn Scan>>;
 
-    /// Takes the locks on sharded rows if all are free, with one round trip. Returns whether it has them.
+    /// Takes the locks on sharded rows that are free, with one round trip, and returns whether it has all. The transaction keeps one only
+    /// if the statement then asks for it. Until then, any wait for another lock gives it back, and so does the statement's end.
     fn lock_ahead<'a>(&'a self, cx: &'a Cx, wanted: Vec<WantedLock>) -> BoxFuture<'a, Result<bool>>;
 
     /// Waits until a split or merge is done, and until another action has begun. No rollback undoes it. Errors: 55000, 22023, 57P03.

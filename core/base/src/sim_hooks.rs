@@ -268,7 +268,6 @@ injected_bugs! {
     ShardJoinSkipsIntents = "look up the rows of a pushed-down join without waiting for prepared writes",
     ShardIgnoresReplacement = "use a timestamp without knowing of the shard that has replaced a lost one",
     ShardOracleSkipsFence = "begin to lead the metadata group without passing the times that the last leader closed",
-    ShardRestartsLostTransaction = "restart the statement of a transaction that has lost its locks or writes",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
     RaftStaleWriteVouches = "let the completion of an older write vouch for entries that were overwritten since",
     RaftCompletionsGoBack = "let a completion that comes late take back what a later one made durable",

@@ -18,10 +18,12 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SimHooks, SqlState, injected_bug};
 use orrery_store::{Member, NodeNumber, Store};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
+/// See [`Router::ask_all`].
+const ANSWERED_BYTES_MAX: usize = 8 << 20;
 /// A call fails when its callee has been silent for so long. One that works on the call says so more often.
 const SILENCE_TICKS: u64 = 6;
 /// The speed of the slowest link that is allowed for: 10 Mbit/s.
@@ -468,7 +470,8 @@ impl Router {
     }
 
     /// Reads or locks keys, with one message for the keys of a shard where that succeeds. The answers are in
-    /// the order of the requests, and `None` stands for a lock that was refused.
+    /// the order of the requests, and `None` stands for a lock that was refused. Once the rows take
+    /// [`ANSWERED_BYTES_MAX`], the keys that are left get `None` too, but never the first one.
     pub async fn ask_all(
         &self,
         cx: &Cx,
@@ -480,7 +483,9 @@ impl Router {
         for (index, point) in requests.iter().enumerate() {
             by_shard.entry(map.shard_index_of(&point.key)).or_default().push(index);
         }
-        let calls = by_shard.values().map(|indexes| self.ask_in_order(cx, &own, requests, indexes));
+        let answered_bytes = AtomicUsize::new(0);
+        let calls =
+            by_shard.values().map(|indexes| self.ask_in_order(cx, &own, requests, indexes, &answered_bytes));
         let outcomes = join_all(calls.collect::<Vec<_>>()).await;
         let mut answers = vec![None; requests.len()];
         for (indexes, outcome) in by_shard.values().zip(outcomes) {
@@ -497,13 +502,18 @@ impl Router {
         own: &Option<OwnWrites>,
         requests: &[PointRequest],
         indexes: &[usize],
+        answered_bytes: &AtomicUsize,
     ) -> Result<Vec<Option<Found>>> {
         let mut answers = Vec::new();
         // A shard answers only the first requests if it has split, or if their values are large.
-        while let rest @ [first, ..] = indexes.get(answers.len()..).ok_or_else(wrong_reply)? {
+        while let rest @ [first, ..] = indexes.get(answers.len()..).ok_or_else(wrong_reply)?
+            && (answers.is_empty() || answered_bytes.load(Ordering::Relaxed) < ANSWERED_BYTES_MAX)
+        {
             let many = Many { requests: rest.iter().map(|index| requests[*index].request.clone()).collect() };
             let request = AsOwner { own: own.clone(), read: many };
-            answers.extend(self.ask_at(cx, &requests[*first].key.position(), request).await?);
+            let next = self.ask_at(cx, &requests[*first].key.position(), request).await?;
+            answered_bytes.fetch_add(next.iter().flatten().map(Found::byte_count).sum(), Ordering::Relaxed);
+            answers.extend(next);
         }
         Ok(answers)
     }

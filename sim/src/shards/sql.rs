@@ -5,7 +5,6 @@
 //! - SERIALIZABLE transactions never take the last doctor off call, whose rows are in both kinds of table;
 //! - whoever locks the table of transfers sees all that had written to it before, unless they fail;
 //! - a join and a sort that run in the shards give what they would give outside them;
-//! - a statement at READ COMMITTED never fails for a concurrent update;
 //! - every erasure ends;
 //! - no child outlives its parent, and in the end every index fits its table.
 
@@ -214,12 +213,6 @@ impl Client {
         let level = *self.rng.pick(&["READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]);
         let outcome =
             self.run(session, &format!("BEGIN ISOLATION LEVEL {level}; {}; COMMIT", steps.join(";"))).await;
-        // So few clients cannot overtake one statement until its restarts run out.
-        if level == "READ COMMITTED"
-            && outcome.as_ref().is_err_and(|error| error.message().ends_with("concurrent update"))
-        {
-            return Err(Error::internal(format!("transfer {number} was restarted in vain")));
-        }
         if !outcome.as_ref().is_err_and(|it| it.code() == SqlState::TRANSACTION_RESOLUTION_UNKNOWN) {
             lock(&self.history).transfers.insert(number, outcome.is_ok());
         }

@@ -36,7 +36,7 @@ def start_nine(cluster, restored=None):
 
 def on_node(cluster, node, *arguments):
     """Runs the program where it sees a node's disk."""
-    enter = ["nsenter", "--mount", f"--wd={cluster.home}", f"--target={cluster.processes[node].pid}"]
+    enter = ["nsenter", "--mount", f"--target={cluster.processes[node].pid}", "env", f"--chdir={cluster.home}"]
     done = subprocess.run([*enter, os.environ["ORRERY"], *arguments], capture_output=True, text=True, check=False)
     return done.stdout + done.stderr
 

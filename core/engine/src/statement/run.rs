@@ -20,7 +20,7 @@ use crate::statement::{
 };
 
 use orrery_base::kv::{Isolation, Transaction};
-use orrery_base::{Cause, Cx, Error, Result, SqlState, injected_bug};
+use orrery_base::{Cause, Cx, Error, Result, SqlState};
 use orrery_exec as exec;
 use orrery_types::catalog::triggers::Timing;
 
@@ -179,6 +179,7 @@ async fn within_transaction(
         None => running.prepared(prepared, params).await,
     };
     let outcome = outcome.map_err(|error| privileges::redacted(&scope.own, error));
+    scope.txn.give_back_unclaimed_locks();
     if is_implicit && scope.txn.is_open() {
         state.last_snapshot = Some(scope.txn.snapshot_timestamp());
     }
@@ -662,10 +663,10 @@ impl Running<'_> {
 
     /// Whether a new snapshot may get the statement past an error: under READ COMMITTED, after it met a concurrent change.
     pub(crate) fn is_passing_conflict(&self, error: &Error) -> bool {
-        let is_final = match error.typed_cause() {
-            Some(Cause::TransactionLost) => !injected_bug!(self.cx.hooks(), ShardRestartsLostTransaction),
-            cause => matches!(cause, Some(Cause::RowLeftPartition | Cause::NeedsLeader)),
-        };
+        let is_final = matches!(
+            error.typed_cause(),
+            Some(Cause::RowLeftPartition | Cause::NeedsLeader | Cause::TransactionLost)
+        );
         self.scope.isolation == Isolation::ReadCommitted
             && error.code() == SqlState::SERIALIZATION_FAILURE
             && !is_final

@@ -55,8 +55,8 @@ impl RowWriter<'_> {
             let relations = referential.relations;
             match event {
                 Event::Trigger(queued) => self.fire_queued(*queued).await?,
-                // A trigger or a function may have changed the row again.
-                event @ Event::Refers { .. } if context.has_nested_writes() => {
+                // An action, a trigger or a function may have changed the row again.
+                event @ Event::Refers { .. } if self.has_changed_referrers || context.has_nested_writes() => {
                     Box::pin(event.check_late(cx, context, relations, None)).await?
                 }
                 Event::Refers { table, key, values, .. } => {
@@ -80,6 +80,9 @@ impl RowWriter<'_> {
                     let parent = related(relations, table)?;
                     self.act(cx, relations, (parent, referrer), &old, new.as_deref(), referring).await?;
                     self.is_cascading = false;
+                    if new.is_some() || parent.referrers[referrer].key.on_delete == Action::SetDefault {
+                        ahead.forget_searches();
+                    }
                 }
             }
         }
@@ -124,6 +127,7 @@ impl RowWriter<'_> {
             if is_newer && context.txn.isolation() != Isolation::ReadCommitted {
                 return Err(changed_concurrently("update"));
             }
+            self.has_changed_referrers = true;
             let mut found = RowsToChange::one(row_key, row);
             let values = match (action, new) {
                 (Action::Cascade, None) => {

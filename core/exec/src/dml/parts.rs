@@ -74,10 +74,13 @@ impl Parts {
             return Ok(());
         }
         let runtime = Query::open(Arc::new(Plan::empty()), context.clone()).start(cx).await?;
+        let mut has_changed_referrers = false;
         for (relations, events) in waiting {
             let mut writer = RowWriter::new(&runtime, Some(&relations));
+            writer.has_changed_referrers = has_changed_referrers;
             writer.enqueue(events);
             writer.work_off(cx).await?;
+            has_changed_referrers = writer.has_changed_referrers;
         }
         Ok(())
     }

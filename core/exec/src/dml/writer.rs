@@ -34,6 +34,8 @@ pub(super) struct RowWriter<'a> {
     pub(super) is_moving: bool,
     /// A foreign key's action is running.
     pub(super) is_cascading: bool,
+    /// An action of a foreign key has changed or deleted a row.
+    pub(super) has_changed_referrers: bool,
     /// Unless the statement has [`super::Parts`].
     pub(super) own_statements: super::triggers::StatementTriggers,
 }
@@ -62,6 +64,7 @@ impl<'a> RowWriter<'a> {
             assigned: Vec::new(),
             is_moving: false,
             is_cascading: false,
+            has_changed_referrers: false,
             own_statements: Default::default(),
         }
     }

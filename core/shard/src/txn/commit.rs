@@ -39,6 +39,7 @@ impl Coordinator {
     }
 
     pub(super) async fn commit_with(&self, cx: &Cx, metadata: Option<&MetadataCommit>) -> Result<Timestamp> {
+        self.give_back_unclaimed(0);
         if lock(&self.state).staging.is_some() {
             Box::pin(self.stage(cx, 0)).await?;
         }

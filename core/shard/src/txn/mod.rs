@@ -9,6 +9,7 @@ mod scan;
 mod send;
 mod staging;
 mod statements;
+mod unclaimed;
 mod versions;
 
 pub(crate) use leases::leases_lost;
@@ -29,6 +30,7 @@ use orrery_base::{Cx, Error, Result, SqlState, Timestamp, buggify};
 use staging::Staging;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use unclaimed::Unclaimed;
 
 /// Writes are staged between two batches of rows, and one batch of a table with many indexes may take this much.
 const BATCH_HEADROOM_BYTES: usize = 64 << 20;
@@ -92,8 +94,17 @@ pub struct LockOptions {
     pub mark: u32,
 }
 
+/// Whether a statement needs a lock now.
+#[derive(Clone, Copy)]
+enum Turn {
+    Now,
+    /// See [`unclaimed`].
+    Later,
+}
+
 /// What the requests for several locks have in common.
 struct LockView {
+    turn: Turn,
     waits: bool,
     snapshot: Timestamp,
     mark: u32,
@@ -113,6 +124,7 @@ pub struct Coordinator {
 #[derive(Default)]
 struct State {
     buffer: Buffer,
+    unclaimed: Unclaimed,
     /// This is set from the first flush on.
     staging: Option<Staging>,
     request_count: u64,
@@ -121,6 +133,31 @@ struct State {
     /// See [`orrery_store::sharded::ShardedTxn::confine_scans`].
     scanned_span: Option<Span>,
     has_ended: bool,
+}
+
+impl State {
+    fn strongest_lock(&self, key: &Key) -> Option<RowLock> {
+        self.buffer.get(key).and_then(|held| held.strongest_lock()).max(self.unclaimed.strongest_lock(key))
+    }
+
+    fn add_lock(&mut self, granted: KeyLock, mark: u32, turn: Turn) {
+        match turn {
+            Turn::Now => self.buffer.add_lock(granted, mark),
+            Turn::Later => self.unclaimed.add(granted, mark),
+        }
+    }
+
+    /// Returns whether the transaction has a lock, which it may have taken ahead.
+    fn claim(&mut self, key: &Key, mode: RowLock, mark: u32) -> bool {
+        if self.buffer.get(key).and_then(|held| held.strongest_lock()) >= Some(mode) {
+            return true;
+        }
+        let claimed = self.unclaimed.claim(key, mode);
+        claimed
+            .iter()
+            .for_each(|grant| self.buffer.add_lock(KeyLock { key: key.clone(), grant: *grant }, mark));
+        !claimed.is_empty()
+    }
 }
 
 /// Withdraws the requests for locks that were not granted.
@@ -162,9 +199,12 @@ impl Coordinator {
         let at = ReadTime { snapshot, is_current };
         match self.try_read(key, at) {
             Some(found) => Ok(found),
-            None => {
-                self.read_all(cx, std::slice::from_ref(key), at, None).await?.pop().ok_or_else(wrong_reply)
-            }
+            None => self
+                .read_all(cx, std::slice::from_ref(key), at, None)
+                .await?
+                .pop()
+                .flatten()
+                .ok_or_else(wrong_reply),
         }
     }
 
@@ -175,20 +215,20 @@ impl Coordinator {
         Some(found.into())
     }
 
+    /// Only the first key is sure to be read (see [`Router::ask_all`]).
     async fn read_all(
         &self,
         cx: &Cx,
         keys: &[Key],
         at: ReadTime,
         own: Option<OwnWrites>,
-    ) -> Result<Vec<Committed>> {
+    ) -> Result<Vec<Option<Committed>>> {
         let request =
             |key: &Key| PointRequest { key: key.clone(), request: Get { key: key.clone(), at }.encode() };
         let mut values = Vec::new();
         for found in self.router.ask_all(cx, own, &Vec::from_iter(keys.iter().map(request))).await? {
-            let found = found.ok_or_else(wrong_reply)?;
-            self.record_seen(found.time.max(at.snapshot));
-            values.push(found.into());
+            found.iter().for_each(|found| self.record_seen(found.time.max(at.snapshot)));
+            values.push(found.map(Committed::from));
         }
         Ok(values)
     }
@@ -196,23 +236,23 @@ impl Coordinator {
     /// Takes a row lock, and reads the newest committed value. Returns `None` if the request is refused.
     /// Errors: 40P01, 53200, and those of a read.
     pub async fn lock(&self, cx: &Cx, key: &Key, options: LockOptions) -> Result<Option<Committed>> {
-        if self.try_lock(key, options)
+        if self.try_lock(key, options, Turn::Now)
             && let found @ Some(_) = self.try_read(key, ReadTime::current(options.snapshot))
         {
             return Ok(found);
         }
         let LockOptions { mode, waits, snapshot, mark } = options;
-        let view = LockView { waits, snapshot, mark, own: None };
+        let view = LockView { turn: Turn::Now, waits, snapshot, mark, own: None };
         Ok(self.lock_all(cx, &[(key.clone(), mode)], view).await?.pop().flatten())
     }
 
     /// See [`Leader::try_lock`].
-    fn try_lock(&self, key: &Key, options: LockOptions) -> bool {
+    fn try_lock(&self, key: &Key, options: LockOptions, turn: Turn) -> bool {
         let attempt = || {
             let leader = self.all.local_leader(key)?;
             let grant = self.new_grant(options.mode).ok()?;
             self.record_seen(leader.try_lock(self.id, key, grant, options.snapshot)?);
-            lock(&self.state).buffer.add_lock(KeyLock { key: key.clone(), grant }, options.mark);
+            lock(&self.state).add_lock(KeyLock { key: key.clone(), grant }, options.mark, turn);
             Some(())
         };
         attempt().is_some()
@@ -223,7 +263,7 @@ impl Coordinator {
         &self,
         cx: &Cx,
         keys: &[(Key, RowLock)],
-        LockView { waits, snapshot, mark, own }: LockView,
+        LockView { turn, waits, snapshot, mark, own }: LockView,
     ) -> Result<Vec<Option<Committed>>> {
         let new_lock =
             |(key, mode): &(Key, RowLock)| Ok(KeyLock { key: key.clone(), grant: self.new_grant(*mode)? });
@@ -251,7 +291,7 @@ impl Coordinator {
             };
             self.record_seen(held.clock.max(found.time).max(snapshot));
             wanted.grant.token = held.token;
-            lock(&self.state).buffer.add_lock(wanted, mark);
+            lock(&self.state).add_lock(wanted, mark, turn);
             values.push(Some(found.into()));
         }
         Ok(values)
@@ -288,6 +328,13 @@ impl Coordinator {
     fn unlock_buffered(&self, mark: u32) {
         let released = lock(&self.state).buffer.take_locks_from(mark);
         self.release(released);
+        self.give_back_unclaimed(mark);
+    }
+
+    /// Releases the locks from a mark on that were taken ahead, and not claimed.
+    fn give_back_unclaimed(&self, mark: u32) {
+        let unclaimed = lock(&self.state).unclaimed.take_from(mark);
+        self.release(unclaimed);
     }
 
     /// Rolls back what was not committed.

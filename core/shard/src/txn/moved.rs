@@ -64,6 +64,7 @@ impl Drop for Guard {
 impl Coordinator {
     pub(super) async fn move_to_leader(&self, cx: &Cx, mark: u32) -> Result<MovedTxn> {
         let (lease, epoch) = self.all.leases.gather(cx, self.number).await?;
+        self.give_back_unclaimed(0);
         let State { buffer, staging, request_count, seen, .. } = self.take_state();
         let mut moved =
             MovedState { id: self.id, lease, epoch, items: Vec::new(), request_count, seen, marked: None };

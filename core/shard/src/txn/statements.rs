@@ -3,9 +3,9 @@
 use super::cache::{Cache, Read, Validity};
 use super::scan::ScanOptions;
 use super::versions::ShardVersions;
-use super::{Committed, Coordinator, LockOptions, LockView, State, send};
+use super::{Committed, Coordinator, LockOptions, LockView, State, Turn, send};
 use crate::host::METADATA;
-use crate::key::{Item, Key, value_bytes};
+use crate::key::{Item, Key};
 use crate::message::{Import, NewTree, ReadTime, ScanOutput};
 use crate::router::Router;
 use crate::wait::unless;
@@ -20,25 +20,8 @@ use orrery_store::sharded::{
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
-/// How many keys are locked or read at once. Each answer has a row, so that depends on the size of the rows so far.
-struct Window {
-    key_count: usize,
-}
-
-impl Window {
-    const FIRST: Window = Window { key_count: 128 };
-    const KEY_COUNT_MAX: usize = 4096;
-    const BYTES: usize = 4 << 20;
-
-    /// Takes the next keys from the front of `keys`, unless none is left.
-    fn take<'a, T>(&self, keys: &mut &'a [T]) -> Option<&'a [T]> {
-        keys.split_off(..keys.len().min(self.key_count)).filter(|taken| !taken.is_empty())
-    }
-
-    fn adapt(&mut self, key_count: usize, value_bytes: usize) {
-        self.key_count = (Window::BYTES / (value_bytes / key_count).max(1)).clamp(1, Window::KEY_COUNT_MAX);
-    }
-}
+/// So many requests for locks are under way at once.
+const LOCK_WINDOW: usize = 4096;
 
 pub(crate) struct SqlTxn {
     txn: Arc<Coordinator>,
@@ -86,9 +69,10 @@ impl SqlTxn {
         }
     }
 
-    /// Puts values into the cache, and returns their size. Either all are of one snapshot, or all are the newest.
-    async fn fetch(&self, cx: &Cx, reads: Vec<Read>) -> Result<usize> {
-        let Some(&Read { validity, .. }) = reads.first() else { return Ok(0) };
+    /// Puts values into the cache. Either all are of one snapshot, or all are the newest. Returns the keys that were left out,
+    /// because the values before them are large.
+    async fn fetch(&self, cx: &Cx, reads: Vec<Read>) -> Result<Vec<Key>> {
+        let Some(&Read { validity, .. }) = reads.first() else { return Ok(Vec::new()) };
         let mark_limit = match validity {
             Validity::Snapshot { statement, .. } => statement.unwrap_or(0),
             Validity::Locked { .. } | Validity::Unlocked { .. } => u32::MAX,
@@ -96,44 +80,42 @@ impl SqlTxn {
         let own = lock(&self.txn.state).own_writes(self.txn.id, mark_limit)?;
         let keys = Vec::from_iter(reads.iter().map(|read| read.key.clone()));
         let values = self.txn.read_all(cx, &keys, self.read_time(validity), own).await?;
-        let byte_count = values.iter().map(|found| value_bytes(&found.value)).sum();
+        let mut left_out = Vec::new();
         for (read, found) in reads.into_iter().zip(values) {
-            self.keep(cx, read, found).await?;
+            match found {
+                Some(found) => self.keep(cx, read, found).await?,
+                None => left_out.push(read.key),
+            }
         }
-        Ok(byte_count)
+        Ok(left_out)
     }
 
     /// Fetches the newest versions of keys whose locks took no request, and so have brought no rows.
     async fn fetch_locked(&self, cx: &Cx, keys: Vec<(Key, RowLock)>, statement: u32) -> Result<()> {
-        let mut reads = Vec::from_iter(
-            keys.into_iter().map(|(key, _)| Read { key, validity: Validity::Locked { statement } }),
-        );
-        {
+        let validity = Validity::Locked { statement };
+        let mut reads = Vec::from_iter(keys.into_iter().map(|(key, _)| Read { key, validity }));
+        let has_staged = {
             let state = lock(&self.txn.state);
             let cache = lock(&self.cache);
             reads.retain(|read| !state.buffer.has_write_of(&read.key) && cache.get(read).is_none());
-        }
+            state.staging.is_some()
+        };
         // Until writes are staged, a leader on this node is read without a request.
-        if lock(&self.txn.state).staging.is_none() {
-            reads.retain(|read| self.txn.all.local_leader(&read.key).is_none());
-        }
-        let mut unread = &reads[..];
-        let mut window = Window::FIRST;
-        while let Some(next) = window.take(&mut unread) {
-            lock(&self.cache).trim();
-            window.adapt(next.len(), self.fetch(cx, next.to_vec()).await?);
-        }
-        Ok(())
+        reads.retain(|read| has_staged || self.txn.all.local_leader(&read.key).is_none());
+        self.fetch(cx, reads).await.map(drop)
     }
 
     /// Takes a lock that the transaction has, or that a leader on this node grants at once.
-    fn try_lock_key(&self, key: &Key, mode: RowLock, view: StatementView) -> bool {
-        if lock(&self.txn.state).buffer.get(key).and_then(|held| held.strongest_lock()) >= Some(mode) {
+    fn try_lock_key(&self, key: &Key, mode: RowLock, view: StatementView, turn: Turn) -> bool {
+        let has_lock = match turn {
+            Turn::Now => lock(&self.txn.state).claim(key, mode, view.mark),
+            Turn::Later => lock(&self.txn.state).strongest_lock(key) >= Some(mode),
+        };
+        if has_lock {
             return true;
         }
-        let is_held = self
-            .txn
-            .try_lock(key, LockOptions { mode, waits: false, snapshot: view.snapshot, mark: view.mark });
+        let options = LockOptions { mode, waits: false, snapshot: view.snapshot, mark: view.mark };
+        let is_held = self.txn.try_lock(key, options, turn);
         if is_held {
             // What was read under an earlier lock of this statement may have changed since that was released.
             let validity = Validity::Locked { statement: view.statement_start };
@@ -142,29 +124,33 @@ impl SqlTxn {
         is_held
     }
 
-    /// Returns the size of the rows, or `None` if a lock was refused.
+    /// Returns whether all locks were granted.
     async fn lock_keys(
         &self,
         cx: &Cx,
         keys: &[(Key, RowLock)],
         waits: bool,
         view: StatementView,
-    ) -> Result<Option<usize>> {
+        turn: Turn,
+    ) -> Result<bool> {
+        lock(&self.cache).trim();
         let own = lock(&self.txn.state).own_writes(self.txn.id, u32::MAX)?;
         let has_staged = own.is_some();
-        let locking =
-            self.txn.lock_all(cx, keys, LockView { waits, snapshot: view.snapshot, mark: view.mark, own });
+        let locking = self.txn.lock_all(
+            cx,
+            keys,
+            LockView { turn, waits, snapshot: view.snapshot, mark: view.mark, own },
+        );
         let answers = match view.lock_timeout.filter(|_| waits) {
             Some(micros) => {
                 unless(self.txn.router.sleep(cx, micros), locking).await.unwrap_or(Ok(vec![None]))?
             }
             None => locking.await?,
         };
+        let has_all = answers.iter().all(Option::is_some);
         let statement = view.statement_start;
-        let mut byte_count = 0;
         for ((key, _), found) in keys.iter().zip(answers) {
-            let Some(found) = found else { return Ok(None) };
-            byte_count += value_bytes(&found.value);
+            let Some(found) = found else { continue };
             if found.time <= view.snapshot && !found.is_own {
                 // The newest version is also that of the snapshot, and the lock has confirmed that time (SHARD2).
                 let validity =
@@ -173,14 +159,14 @@ impl SqlTxn {
             }
             self.keep(cx, Read { key: key.clone(), validity: Validity::Locked { statement } }, found).await?;
         }
-        Ok(Some(byte_count))
+        Ok(has_all)
     }
 }
 
 impl State {
     /// For how long the newest version of a key may be used.
     fn validity_of_newest(&self, key: &Key, statement: u32) -> Validity {
-        match self.buffer.get(key).and_then(|held| held.strongest_lock()) {
+        match self.strongest_lock(key) {
             Some(_) => Validity::Locked { statement },
             None => Validity::Unlocked { statement, request_count: self.request_count },
         }
@@ -258,8 +244,12 @@ impl ShardedTxn for SqlTxn {
                 Read { key, validity }
             };
             let others = announced.into_iter().filter(|key| *key != missing.key).map(like_missing);
-            let reads = Vec::from_iter(others.chain([missing.clone()]));
-            self.fetch(cx, reads).await.map(drop)
+            let reads = Vec::from_iter([missing.clone()].into_iter().chain(others));
+            let left_out = self.fetch(cx, reads).await?;
+            if !left_out.is_empty() {
+                lock(&self.cache).ahead = left_out;
+            }
+            Ok(())
         })
     }
 
@@ -333,35 +323,64 @@ impl ShardedTxn for SqlTxn {
     }
 
     fn try_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool {
-        self.try_lock_key(&Key::new(&access.tree, key), mode, access.view)
+        self.try_lock_key(&Key::new(&access.tree, key), mode, access.view, Turn::Now)
     }
 
     fn lock<'a>(
         &'a self,
         cx: &'a Cx,
         view: StatementView,
-        rows: Vec<RowToLock>,
+        row: RowToLock,
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
+            let key = Key::new(&row.tree, &row.key);
+            if self.try_lock_key(&key, row.mode, view, Turn::Now) {
+                return Ok(true);
+            }
+            let wanted = [(key, row.mode)];
+            let waits = wait == Wait::Block;
+            // The locks that were taken ahead are given back only if this one really takes a wait.
+            if waits && !lock(&self.txn.state).unclaimed.is_empty() {
+                if Box::pin(self.lock_keys(cx, &wanted, false, view, Turn::Now)).await? {
+                    return Ok(true);
+                }
+                self.give_back_unclaimed();
+            }
+            self.lock_keys(cx, &wanted, waits, view, Turn::Now).await
+        })
+    }
+
+    fn lock_ahead<'a>(
+        &'a self,
+        cx: &'a Cx,
+        view: StatementView,
+        rows: Vec<RowToLock>,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let stale = {
+                let State { unclaimed, request_count, .. } = &mut *lock(&self.txn.state);
+                unclaimed.take_stale(*request_count)
+            };
+            self.txn.release(stale);
             let is_batch = rows.len() > 1;
             let keys = rows.into_iter().map(|row| (Key::new(&row.tree, &row.key), row.mode));
             let (granted, wanted): (Vec<_>, Vec<_>) =
-                keys.partition(|(key, mode)| self.try_lock_key(key, *mode, view));
-            let mut unasked = &wanted[..];
-            let mut window = Window::FIRST;
-            while let Some(next) = window.take(&mut unasked) {
-                lock(&self.cache).trim();
-                let Some(byte_count) = self.lock_keys(cx, next, wait == Wait::Block, view).await? else {
+                keys.partition(|(key, mode)| self.try_lock_key(key, *mode, view, Turn::Later));
+            for window in wanted.chunks(LOCK_WINDOW) {
+                if !self.lock_keys(cx, window, false, view, Turn::Later).await? {
                     return Ok(false);
-                };
-                window.adapt(next.len(), byte_count);
+                }
             }
             if is_batch && !granted.is_empty() {
                 Box::pin(self.fetch_locked(cx, granted, view.statement_start)).await?;
             }
             Ok(true)
         })
+    }
+
+    fn give_back_unclaimed(&self) {
+        self.txn.give_back_unclaimed(0);
     }
 
     fn needs_flush(&self) -> bool {

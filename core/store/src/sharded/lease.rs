@@ -212,6 +212,7 @@ impl Txn {
         let lock = MetadataLock::of(id, mode, self.options.isolation).ok_or_else(needs_leader)?;
         let timeout = if wait == Wait::Block { self.lock_timeout().unwrap_or(u64::MAX) } else { 0 };
         let mark = self.mark.load(Ordering::Relaxed);
+        self.give_back_unclaimed_locks();
         lock_outcome(self.sharded_part()?.lease(cx, lock, mark, timeout).await?, wait)
     }
 }

@@ -243,14 +243,24 @@ pub trait ShardedTxn: Send + Sync {
     fn has_deleted(&self, access: &TreeAccess, key: &[u8]) -> bool;
     fn try_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool;
 
-    /// Returns whether it got all.
     fn lock<'a>(
         &'a self,
         cx: &'a Cx,
         view: StatementView,
-        rows: Vec<RowToLock>,
+        row: RowToLock,
         wait: Wait,
     ) -> BoxFuture<'a, Result<bool>>;
+
+    /// See [`orrery_base::sharding::Sharding::lock_ahead`].
+    fn lock_ahead<'a>(
+        &'a self,
+        cx: &'a Cx,
+        view: StatementView,
+        rows: Vec<RowToLock>,
+    ) -> BoxFuture<'a, Result<bool>>;
+
+    /// Releases the locks that were taken ahead, and that the statement has not asked for since.
+    fn give_back_unclaimed(&self);
 
     /// Whether the writes and locks should leave this node's memory.
     fn needs_flush(&self) -> bool;

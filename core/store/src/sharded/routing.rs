@@ -188,6 +188,13 @@ impl Txn {
         self.store.sharding.has_trees.fetch_or(!found.is_empty(), Ordering::Release);
         Ok(found)
     }
+
+    /// Releases what [`Sharding::lock_ahead`] has taken, unless the statement has asked for it since.
+    pub fn give_back_unclaimed_locks(&self) {
+        if let Some(part) = self.sharded.get() {
+            part.give_back_unclaimed();
+        }
+    }
 }
 
 impl Sharding for Txn {
@@ -278,7 +285,6 @@ impl Sharding for Txn {
 
     fn lock_ahead<'a>(&'a self, cx: &'a Cx, wanted: Vec<WantedLock>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            let mark = self.next_mark();
             let mut rows = Vec::new();
             let mut view = None;
             for WantedLock { tree, key, mode } in wanted {
@@ -288,13 +294,7 @@ impl Sharding for Txn {
                 view = Some(access.view);
             }
             let Some(view) = view else { return Ok(true) };
-            let part = self.sharded_part()?;
-            let has_all = part.lock(cx, view, rows, Wait::Skip).await?;
-            // Statements that lock in the same order must not deadlock over the rest.
-            if !has_all {
-                part.unlock_from(mark);
-            }
-            Ok(has_all)
+            self.sharded_part()?.lock_ahead(cx, view, rows).await
         })
     }
 

@@ -329,7 +329,7 @@ impl Transaction for Txn {
             if let Some(tree) = self.store.routed_tree(tree) {
                 let ((part, access), _waiting) = (self.route(tree)?, self.wait_in_shard());
                 let row = crate::sharded::RowToLock { tree: access.tree, key: key.to_vec(), mode };
-                return lock_outcome(part.lock(cx, access.view, vec![row], wait).await?, wait);
+                return lock_outcome(part.lock(cx, access.view, row, wait).await?, wait);
             }
             self.acquire(cx, LockId::of_row(tree, key), Some((tree, key)), row_mode(mode), wait).await
         })
@@ -639,6 +639,7 @@ impl Txn {
     }
 
     async fn wait(&self, cx: &Cx, waiting: LockWait<'_>) -> Result<bool> {
+        self.give_back_unclaimed_locks();
         let _timer = self.time(crate::Phase::LockWait);
         let timeout = self.lock_timeout_micros.load(Ordering::Relaxed);
         let mut until = (timeout > 0).then(|| cx.now().saturating_add(timeout));

@@ -48,12 +48,12 @@ impl Target<'_> {
         };
         let proposals = Vec::from_iter(rows.iter().enumerate().map(propose));
         self.read_arbiter_keys(cx, &proposals).await?;
-        let mut new = Vec::new();
+        let mut new_keys = BTreeSet::new();
         let mut met = Vec::new();
         for proposal in proposals {
             match self.holder_of(cx, &proposal).await? {
                 Some(holder) => met.push((proposal.place, holder)),
-                None => new.push(proposal),
+                None => new_keys.extend(proposal.arbiter_keys.into_iter().chain(proposal.other_keys)),
             }
         }
         let mut skipped = BTreeSet::new();
@@ -65,7 +65,7 @@ impl Target<'_> {
             }
             None => {}
         }
-        self.lock_new_keys(cx, &new).await.map(|()| skipped)
+        lock_all(cx, self.context, new_keys).await.map(|_| skipped)
     }
 
     async fn read_arbiter_keys(&self, cx: &Cx, proposals: &[Proposal]) -> Result<()> {
@@ -102,9 +102,8 @@ impl Target<'_> {
         lock_all(cx, self.context, wanted).await.map(drop)
     }
 
-    /// Returns the places whose keys are taken, and that nobody is about to give up. It leaves no lock.
+    /// Returns the places whose keys are taken, and that nobody is about to give up.
     async fn confirm_holders(&self, cx: &Cx, met: Vec<(usize, Holder)>) -> Result<BTreeSet<usize>> {
-        let unlocked = self.context.txn.savepoint();
         let mut confirmed = BTreeSet::new();
         if lock_all(cx, self.context, met.iter().map(|(_, holder)| holder.key_lock.clone()).collect()).await?
         {
@@ -115,23 +114,7 @@ impl Target<'_> {
                     confirmed.insert(place);
                 }
             }
-            self.context.txn.rollback_to(unlocked);
         }
         Ok(confirmed)
-    }
-
-    /// Locks all unique keys of the rows that meet none, unless another transaction has just taken one.
-    async fn lock_new_keys(&self, cx: &Cx, new: &[Proposal]) -> Result<()> {
-        let unlocked = self.context.txn.savepoint();
-        let wanted = new.iter().flat_map(|proposal| proposal.arbiter_keys.iter().chain(&proposal.other_keys));
-        if lock_all(cx, self.context, wanted.cloned().collect()).await? {
-            for proposal in new {
-                if self.holder_of(cx, proposal).await?.is_some() {
-                    self.context.txn.rollback_to(unlocked);
-                    break;
-                }
-            }
-        }
-        Ok(())
     }
 }

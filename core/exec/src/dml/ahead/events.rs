@@ -37,6 +37,11 @@ impl EventsAhead {
         self.taken_count >= self.count
     }
 
+    /// An action has made rows refer to a key, which a later event may have deleted.
+    pub fn forget_searches(&mut self) {
+        self.referring.clear();
+    }
+
     /// Goes on to the next event, and returns the keys that were found for it.
     pub fn take_next(&mut self) -> Option<Vec<Vec<u8>>> {
         let place = self.taken_count;
@@ -90,7 +95,7 @@ impl<'a> Referential<'a> {
     }
 
     /// The deleted key is locked, so no other transaction can add a row that refers to it (FK1). A changed key is left to its turn,
-    /// because earlier actions may make rows refer to it.
+    /// because the actions for changed keys make rows refer to others.
     fn search_for(&self, context: &ExecContext, place: usize, event: &Event) -> Result<Option<Search<'a>>> {
         let Event::Left { table, referrer, old, new: None } = event else { return Ok(None) };
         let parent = related(self.relations, *table)?;

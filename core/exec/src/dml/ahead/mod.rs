@@ -1,5 +1,6 @@
 //! Asks the shards at once for the locks that a statement is about to take one by one. A shard answers a lock with
-//! the row, so the reads that follow need no round trip either. None of this changes a result.
+//! the row, so the reads that follow need no round trip either. None of this changes a result, and a lock that
+//! the statement does not come to need is given back (see [`orrery_base::sharding::Sharding::lock_ahead`]).
 
 mod conflicts;
 mod events;
@@ -19,7 +20,7 @@ use std::collections::BTreeSet;
 /// Fewer locks are not worth a request of their own.
 const LOCK_COUNT_MIN: usize = 3;
 
-/// Returns whether it has taken them. If one is not free, none is taken, and the statement waits for it in its own order.
+/// Returns whether it has them all. The statement waits for the others in its own order.
 async fn lock_all(cx: &Cx, context: &ExecContext, wanted: BTreeSet<WantedLock>) -> Result<bool> {
     match context.txn.sharding() {
         Some(sharding) if wanted.len() >= LOCK_COUNT_MIN => {
