@@ -1,6 +1,7 @@
 """What an operator does when replicas of a shard are lost, and how a restored cluster gets its shards back."""
 
 import contextlib
+import re
 import shutil
 import tarfile
 from pathlib import Path
@@ -104,11 +105,20 @@ def test_a_new_cluster_gets_the_same_shards(tmp_path, way):
 def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
     for name in ("old", "new"):
         (tmp_path / name).mkdir()
-    with cluster_in(tmp_path / "old", "--archive", "archive") as old, cluster_in(tmp_path / "new") as new:
+    archiving = ["--archive", "archive", "--archive-verify-interval", "2s"]
+    with cluster_in(tmp_path / "old", *archiving) as old, cluster_in(tmp_path / "new") as new:
         old.found()
         old.value(LAYOUT)
         old.value("CREATE INDEX ON spread (n); INSERT INTO near VALUES ('erased'), ('deleted'), ('kept')")
         until(lambda: "postgres: from" in old.orrery("restore", "archive", "--list").stdout)
+
+        def trials():
+            return re.findall(r"a trial restore has (the same|failed)", "".join(map(old.log, NODES)))
+
+        # The second of two further trials has begun after the tables were sharded.
+        earlier_count = len(trials())
+        until(lambda: len(trials()) > earlier_count + 1 or "failed" in trials())
+        assert "failed" not in trials()
         old.value("DELETE FROM near WHERE name = 'deleted'; UPDATE spread SET n = 4")
         bounds, then = old.value(BOUNDS), old.value("SELECT now()::text")
         old.value("ERASE FROM near WHERE name = 'erased'")

@@ -76,5 +76,6 @@ pub use orrery_exec::row::{OwnedRows, ResultRow, RowSet};
 pub use orrery_parse::ast::DatabaseCommand;
 pub use orrery_plan::Field;
 pub use orrery_plan::external;
+pub use orrery_sql::ddl::online::unfinished_index_trees;
 pub use orrery_store::{Lsn, TreeWatch};
 pub use state::limits::Kept;

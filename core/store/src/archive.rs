@@ -12,7 +12,7 @@ use crate::log::format::{
 use crate::options::{Durability, TxnOptions};
 use crate::range_tombstone::DeletedRange;
 use crate::replica::AllRows;
-use crate::sharded::{ShardExport, ShardRow, ShardSample};
+use crate::sharded::{FORMER_LAYOUT, ShardExport, ShardRow, ShardSample};
 use crate::store::Store;
 use crate::txn::Txn;
 use orrery_base::codec::Bytes;
@@ -20,7 +20,7 @@ use orrery_base::hash::hash64;
 use orrery_base::kv::Transaction;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, Timestamp, TxnId, stored};
+use orrery_base::{Cx, Error, Result, Timestamp, TreeId, TxnId, stored};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -123,16 +123,28 @@ impl Store {
 
     /// Hashes all rows that a base would hold, and returns the snapshot's timestamp too. Errors: XX001, disk errors.
     pub async fn hash_rows(self: &Arc<Self>, cx: &Cx) -> Result<(u64, Timestamp)> {
-        self.hash_sample(cx, ShardSample::All).await
-    }
-
-    /// Like [`Store::hash_rows`], for a restore that takes only these rows of shards.
-    pub async fn hash_sample(self: &Arc<Self>, cx: &Cx, sample: ShardSample) -> Result<(u64, Timestamp)> {
-        let (mut rows, mut hash) = (AllRows::of(self)?.with_shards(cx, sample).await?, 0);
+        let (mut rows, mut hash) = (AllRows::of(self)?.with_shards(cx, ShardSample::All).await?, 0);
         while let Some(bytes) = rows.next_bytes(cx, CHUNK_BYTES_MAX).await? {
             hash = hash64(hash, &bytes.0);
         }
         Ok((hash, rows.timestamp()))
+    }
+
+    /// Like [`Store::hash_rows`], with one hash for each tree, and for a restore that takes only these rows of shards.
+    pub async fn hash_trees(
+        self: &Arc<Self>,
+        cx: &Cx,
+        sample: ShardSample,
+    ) -> Result<(BTreeMap<TreeId, u64>, Timestamp)> {
+        let mut rows = AllRows::of(self)?.with_shards(cx, sample).await?;
+        // A restore adds this record of how the tables were sharded, so only the copy has it.
+        rows.ranges.retain(|(tree, _)| *tree != FORMER_LAYOUT);
+        let mut hashes = BTreeMap::new();
+        while let Some(row) = rows.next_if(cx, |_| true).await? {
+            let hash = hashes.entry(row.tree).or_default();
+            *hash = hash64(hash64(*hash, &row.key), &row.value);
+        }
+        Ok((hashes, rows.timestamp()))
     }
 }
 

@@ -6,7 +6,8 @@ use super::manifest::{Generation, Manifest, unusable_manifest};
 use super::objects::{Objects, Persistent};
 use super::replay::DrivenStore;
 use super::restore::roles_at;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result, SqlState, TreeId};
+use orrery_engine::unfinished_index_trees;
 use orrery_store::sharded::ShardSample;
 use std::path::Path;
 use std::sync::Arc;
@@ -37,8 +38,8 @@ pub(super) async fn run(
     source: DrivenStore,
 ) -> Result<()> {
     let sample = sample_for(&archive, &name, &source);
-    let hash = move |cx, store: Arc<orrery_store::Store>| async move { store.hash_sample(&cx, sample).await };
-    let (expected, timestamp) = source.run(hash).await?;
+    let hash = move |cx, store: Arc<orrery_store::Store>| async move { store.hash_trees(&cx, sample).await };
+    let (mut expected, timestamp) = source.run(hash).await?;
     let index = source.run(|cx, store| async move { store.durable_through(&cx).await }).await?;
     let has_snapshot = |it: &&Generation| {
         it.id == generation && it.end.index >= index && (!it.has_shards || it.complete_through >= timestamp.0)
@@ -61,10 +62,19 @@ pub(super) async fn run(
     )
     .await?;
     copy.replay(&objects, generation, timestamp, sample).await?;
-    match copy.run(hash).await?.0 {
-        found if found == expected => Ok(()),
-        found => {
-            Err(Error::corrupt(format!("its state hash is {found:016x}, and the database's {expected:016x}")))
+    let (mut found, _) = copy.run(hash).await?;
+    // A build loads its entries into the shards with an earlier time, so the archive has some that the snapshot lacked.
+    let unfinished = |cx, store: Arc<orrery_store::Store>| async move {
+        unfinished_index_trees(&cx, &*store.begin(Default::default())?).await
+    };
+    for tree in copy.run(unfinished).await? {
+        expected.remove(&tree);
+        found.remove(&tree);
+    }
+    match expected.keys().chain(found.keys()).find(|tree| expected.get(tree) != found.get(tree)) {
+        None => Ok(()),
+        Some(TreeId(tree)) => {
+            Err(Error::corrupt(format!("its state hash differs from the database's, in tree {tree}")))
         }
     }
 }
@@ -87,7 +97,9 @@ fn sample_for(archive: &Archive, name: &str, source: &DrivenStore) -> ShardSampl
 fn needed_bytes(generation: &Generation, source: &DrivenStore, part_count: u64) -> u64 {
     let whole = generation.base.bytes + generation.log_bytes();
     let ordinary = source.store.data_bytes().min(whole);
-    2 * (ordinary + (whole - ordinary) / part_count)
+    // The rows of shards are gathered apart and then moved, so they go twice through the log and the pages.
+    let factor = if generation.has_shards { 5 } else { 2 };
+    2 * ordinary + factor * ((whole - ordinary) / part_count)
 }
 
 /// A disk that does not say counts as large enough.

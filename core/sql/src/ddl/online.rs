@@ -248,10 +248,19 @@ pub async fn is_unfinished(cx: &Cx, txn: &dyn Transaction, tree: TreeId) -> Resu
     Ok(kv::value_of(cx, txn, STATE, &unfinished_key(tree), ReadMode::Current).await?.is_some())
 }
 
+/// All trees for which [`is_unfinished`] holds.
+pub async fn unfinished_index_trees(cx: &Cx, txn: &dyn Transaction) -> Result<Vec<TreeId>> {
+    let rows = kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await?;
+    Ok(rows
+        .iter()
+        .filter_map(|(key, _)| key[1..].try_into().map(u32::from_be_bytes).map(TreeId).ok())
+        .collect())
+}
+
 /// Drops the trees of builds that failed or were cut off.
 pub async fn drop_abandoned(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
-    for (key, _) in kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await? {
-        let Ok(tree) = key[1..].try_into().map(u32::from_be_bytes).map(TreeId) else { continue };
+    for tree in unfinished_index_trees(cx, txn).await? {
+        let key = unfinished_key(tree);
         if txn.lock(cx, STATE, &owner_lock_key(tree), RowLock::Update, Wait::Skip).await?
             && txn.lock(cx, STATE, &key, RowLock::Update, Wait::Skip).await?
             && is_unfinished(cx, txn, tree).await?
