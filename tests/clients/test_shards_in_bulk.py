@@ -111,6 +111,35 @@ def test_a_batch_that_waits_has_no_lock_from_further_on(cluster, first, batch, s
         waiting.result()
 
 
+def test_a_row_that_goes_during_a_wait_is_not_skipped(cluster):
+    cluster.value("CREATE TABLE ensured (id int PRIMARY KEY); ALTER TABLE ensured SHARD BY HASH; INSERT INTO ensured VALUES (2), (3), (4)")
+    with ThreadPoolExecutor() as pool, cluster.connect(2) as other:
+        with other.transaction():
+            other.execute("INSERT INTO ensured VALUES (1)")
+            inserting = pool.submit(cluster.value, "INSERT INTO ensured VALUES (1), (2), (3), (4) ON CONFLICT DO NOTHING RETURNING id", 1)
+            until(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted", 1))
+            other.execute("DELETE FROM ensured WHERE id = 3")
+        assert inserting.result() == 3
+
+
+def test_a_routine_keeps_no_lock_on_the_rows_that_it_has_skipped(cluster):
+    # It goes on, without waiting for a lock, until another session has locked one of the skipped rows.
+    routine = """DO $$ BEGIN
+        INSERT INTO sharded.notes SELECT generate_series(1, 9) ON CONFLICT DO NOTHING;
+        PERFORM pg_advisory_xact_lock(1);
+        WHILE NOT EXISTS (TABLE signals) LOOP PERFORM pg_sleep(0.02); END LOOP;
+    END $$"""
+    cluster.value("CREATE TABLE signals (n int)")
+    with ThreadPoolExecutor() as pool, cluster.connect(2, "-c lock_timeout=60s") as other:
+        running = pool.submit(cluster.value, routine, 1)
+        try:
+            until(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'", 1))
+            other.execute("SELECT FROM sharded.notes WHERE id = 3 FOR UPDATE")
+        finally:
+            other.execute("INSERT INTO signals VALUES (1)")
+        running.result()
+
+
 def test_a_row_that_repeats_one_of_its_batch_keeps_no_lock(cluster):
     with cluster.connect(1) as inserter, cluster.connect(2, "-c lock_timeout=60s") as other, inserter.transaction(force_rollback=True):
         inserter.execute("INSERT INTO sharded.users SELECT 1000 + n / 2, 'k' || n FROM generate_series(0, 9) n ON CONFLICT DO NOTHING")

@@ -4,9 +4,9 @@
 //! of positions. Trees of one key space are colocated.
 
 use crate::codec::Bytes;
-use crate::kv::{KeyRange, ReadMode, RowLock, Scan, prefix_end};
+use crate::kv::{KeyRange, ReadMode, RowLock, Scan, Transaction, prefix_end};
 use crate::time::Micros;
-use crate::{BoxFuture, Cx, Result, TreeId, stored};
+use crate::{BoxFuture, Cx, Error, Result, TreeId, stored};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -313,8 +313,25 @@ pub trait Sharding: Send + Sync {
     /// if the statement then asks for it. Until then, any wait for another lock gives it back, and so does the statement's end.
     fn lock_ahead<'a>(&'a self, cx: &'a Cx, wanted: Vec<WantedLock>) -> BoxFuture<'a, Result<bool>>;
 
+    /// Whether a lock that was taken ahead has not been given back.
+    fn is_locked_ahead(&self, wanted: &WantedLock) -> Result<bool>;
+
+    /// Gives back the locks that the current statement has taken ahead, and has not asked for since.
+    fn give_back_unclaimed(&self);
+
     /// Waits until a split or merge is done, and until another action has begun. No rollback undoes it. Errors: 55000, 22023, 57P03.
     fn change_shards<'a>(&'a self, cx: &'a Cx, action: ShardAction) -> BoxFuture<'a, Result<()>>;
+}
+
+/// Takes the locks of a few rows with one round trip, and keeps them if all are free. Returns whether they were.
+pub async fn lock_at_once(cx: &Cx, txn: &dyn Transaction, wanted: Vec<WantedLock>) -> Result<bool> {
+    let sharding =
+        txn.sharding().ok_or_else(|| Error::internal("a lock in a shard is wanted without shards"))?;
+    let mut has_all = sharding.lock_ahead(cx, wanted.clone()).await?;
+    for WantedLock { tree, key, mode } in &wanted {
+        has_all = has_all && txn.try_lock(*tree, key, *mode)?;
+    }
+    Ok(has_all)
 }
 
 #[cfg(test)]

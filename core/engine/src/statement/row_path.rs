@@ -6,7 +6,7 @@ use crate::statement::fast_path::fitting;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::run::{LOAD_COUNT_MAX, Running};
 use orrery_base::kv::Transaction;
-use orrery_base::sharding::Sharding;
+use orrery_base::sharding::lock_at_once;
 use orrery_base::{Result, probe};
 use orrery_exec::Batch;
 use orrery_exec::row::{RowContext, RowOutcome};
@@ -73,7 +73,7 @@ impl Running<'_> {
                     let is_first = page.is_remote_read() && before_early_lock.is_none();
                     if let Some(wanted) = is_first.then(|| plan.lock_for_missing_row(scratch)).flatten() {
                         before_early_lock = Some(txn.savepoint());
-                        if txn.lock_ahead(self.cx, vec![wanted]).await? {
+                        if lock_at_once(self.cx, txn, vec![wanted]).await? {
                             continue;
                         }
                     }

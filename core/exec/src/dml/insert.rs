@@ -1,5 +1,6 @@
 //! INSERT.
 
+use super::ahead::TakenKeys;
 use super::check::Checks;
 use super::conflict::{Outcome, Upsert};
 use super::tables::{TableChange, Tables};
@@ -27,7 +28,6 @@ use orrery_types::catalog::triggers::Operation;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
-use std::collections::BTreeSet;
 
 /// Runs `INSERT … VALUES` of one row for each row of `params` (of the source's parameter types), as one statement; `None`
 /// when the statement is of another shape. RETURNING gives nothing here.
@@ -154,10 +154,10 @@ pub(super) async fn insert_batch(
         Box::pin(target.lock_entries_ahead(cx, rows.iter().map(|row| [None, Some(&row[..])]).collect()))
             .await?;
     }
-    let mut skipped = BTreeSet::new();
+    let mut taken = TakenKeys::default();
     if let Some(arbiters) = statement.skip.filter(|_| target.is_sharded()) {
         let update_lock = upsert.as_ref().map(|upsert| upsert.lock);
-        skipped = Box::pin(target.settle_conflicts_ahead(cx, &rows, arbiters, update_lock)).await?;
+        taken = Box::pin(target.settle_conflicts_ahead(cx, &rows, arbiters, update_lock)).await?;
     }
     let mut inserted = Inserted::default();
     let width = target.types.len();
@@ -195,7 +195,7 @@ pub(super) async fn insert_batch(
             }
             continue;
         }
-        if skipped.contains(&at) {
+        if taken.skips(&*target.context.txn, at)? {
             continue;
         }
         // A row that is skipped leaves no lock on the key that it found.
@@ -216,6 +216,7 @@ pub(super) async fn insert_batch(
             inserted.rows.push(row);
         }
     }
+    taken.release(&*target.context.txn);
     Ok(inserted)
 }
 

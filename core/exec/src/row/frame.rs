@@ -92,8 +92,7 @@ impl RowScratch {
 
     /// After [`RowOutcome::Assumed`], asks for all those locks at once. Returns whether they were free.
     pub async fn lock_assumed(&mut self, cx: &Cx, txn: &dyn Transaction) -> Result<bool> {
-        let sharding = txn.sharding().ok_or_else(|| Error::internal("no lock was assumed"))?;
-        sharding.lock_ahead(cx, std::mem::take(&mut self.assumed)).await
+        orrery_base::sharding::lock_at_once(cx, txn, std::mem::take(&mut self.assumed)).await
     }
 
     /// The row whose value the last run lacked, if it is in this tree.

@@ -345,7 +345,7 @@ impl ShardedTxn for SqlTxn {
                 if Box::pin(self.lock_keys(cx, &wanted, false, view, Turn::Now)).await? {
                     return Ok(true);
                 }
-                self.give_back_unclaimed();
+                self.give_back_unclaimed(0);
             }
             self.lock_keys(cx, &wanted, waits, view, Turn::Now).await
         })
@@ -379,8 +379,12 @@ impl ShardedTxn for SqlTxn {
         })
     }
 
-    fn give_back_unclaimed(&self) {
-        self.txn.give_back_unclaimed(0);
+    fn has_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool {
+        lock(&self.txn.state).strongest_lock(&Key::new(&access.tree, key)) >= Some(mode)
+    }
+
+    fn give_back_unclaimed(&self, mark: u32) {
+        self.txn.give_back_unclaimed(mark);
     }
 
     fn needs_flush(&self) -> bool {

@@ -259,8 +259,11 @@ pub trait ShardedTxn: Send + Sync {
         rows: Vec<RowToLock>,
     ) -> BoxFuture<'a, Result<bool>>;
 
-    /// Releases the locks that were taken ahead, and that the statement has not asked for since.
-    fn give_back_unclaimed(&self);
+    /// Whether it has the lock, claimed or not. A lock that it has staged does not count.
+    fn has_lock(&self, access: &TreeAccess, key: &[u8], mode: RowLock) -> bool;
+
+    /// Releases the locks that were taken ahead from a mark on, and that the statement has not asked for since.
+    fn give_back_unclaimed(&self, mark: u32);
 
     /// Whether the writes and locks should leave this node's memory.
     fn needs_flush(&self) -> bool;

@@ -192,7 +192,7 @@ impl Txn {
     /// Releases what [`Sharding::lock_ahead`] has taken, unless the statement has asked for it since.
     pub fn give_back_unclaimed_locks(&self) {
         if let Some(part) = self.sharded.get() {
-            part.give_back_unclaimed();
+            part.give_back_unclaimed(0);
         }
     }
 }
@@ -296,6 +296,17 @@ impl Sharding for Txn {
             let Some(view) = view else { return Ok(true) };
             self.sharded_part()?.lock_ahead(cx, view, rows).await
         })
+    }
+
+    fn is_locked_ahead(&self, WantedLock { tree, key, mode }: &WantedLock) -> Result<bool> {
+        let Some(tree) = self.store.routed_tree(*tree) else { return Ok(false) };
+        self.route(tree).map(|(part, access)| part.has_lock(&access, key, *mode))
+    }
+
+    fn give_back_unclaimed(&self) {
+        if let Some(part) = self.sharded.get() {
+            part.give_back_unclaimed(self.statement_start.load(Ordering::Relaxed));
+        }
     }
 
     fn change_shards<'a>(&'a self, cx: &'a Cx, action: ShardAction) -> BoxFuture<'a, Result<()>> {

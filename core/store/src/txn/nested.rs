@@ -4,6 +4,7 @@ use super::{Reading, Txn};
 
 use orrery_base::kv::Isolation;
 
+use orrery_base::sharding::Sharding;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -79,6 +80,10 @@ impl Drop for PausedStatement {
 
 impl Drop for SuspendedStatement {
     fn drop(&mut self) {
+        // A later statement ends here, unless none has begun.
+        if self.txn.statement_start.load(Ordering::Relaxed) > self.statement_start {
+            self.txn.give_back_unclaimed();
+        }
         self.txn.statement_start.store(self.statement_start, Ordering::Relaxed);
         let Some(mut other) = self.reading.take() else { return };
         if let Some(current) = self.txn.reading_mut().as_mut() {

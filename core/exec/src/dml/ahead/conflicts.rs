@@ -2,7 +2,7 @@
 
 use super::{LOCK_COUNT_MIN, lock_all};
 use crate::dml::target::{Newest, Target};
-use orrery_base::kv::{self, Isolation, ReadMode, RowLock};
+use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction};
 use orrery_base::sharding::WantedLock;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_plan::Arbiters;
@@ -25,18 +25,38 @@ struct Holder {
     key_lock: WantedLock,
 }
 
+/// The keys that make DO NOTHING skip rows of a batch, by the places of those. Each was found under a lock taken ahead.
+#[derive(Default)]
+pub(in crate::dml) struct TakenKeys {
+    by_place: BTreeMap<usize, WantedLock>,
+}
+
+impl TakenKeys {
+    /// Whether a row surely conflicts. A wait for an earlier row has given the lock back, and the key may have gone meanwhile.
+    pub fn skips(&self, txn: &dyn Transaction, place: usize) -> Result<bool> {
+        let found = self.by_place.get(&place).and_then(|key_lock| Some((key_lock, txn.sharding()?)));
+        found.map_or(Ok(false), |(key_lock, sharding)| sharding.is_locked_ahead(key_lock))
+    }
+
+    /// Ends the batch. A row that is skipped leaves no lock.
+    pub fn release(self, txn: &dyn Transaction) {
+        if !self.by_place.is_empty() {
+            txn.sharding().inspect(|sharding| sharding.give_back_unclaimed());
+        }
+    }
+}
+
 impl Target<'_> {
-    /// `update_lock` is what DO UPDATE takes on a row that it meets. Without one, this returns the places of rows that DO NOTHING
-    /// skips, and so need no further look.
+    /// `update_lock` is what DO UPDATE takes on a row that it meets. Without one, the statement is DO NOTHING.
     pub(in crate::dml) async fn settle_conflicts_ahead(
         &self,
         cx: &Cx,
         rows: &[Vec<Datum>],
         arbiters: &Arbiters,
         update_lock: Option<RowLock>,
-    ) -> Result<BTreeSet<usize>> {
+    ) -> Result<TakenKeys> {
         if rows.len() < LOCK_COUNT_MIN {
-            return Ok(BTreeSet::new());
+            return Ok(TakenKeys::default());
         }
         let is_arbiter = |wanted: &WantedLock| match wanted.tree == self.table.tree {
             true => arbiters.has_primary(),
@@ -56,16 +76,16 @@ impl Target<'_> {
                 None => new_keys.extend(proposal.arbiter_keys.into_iter().chain(proposal.other_keys)),
             }
         }
-        let mut skipped = BTreeSet::new();
+        let mut taken = TakenKeys::default();
         match update_lock {
             Some(mode) => self.lock_holders(cx, met, mode).await?,
             // At the other levels a row is skipped only if the snapshot has its holder.
             None if self.context.txn.isolation() == Isolation::ReadCommitted => {
-                skipped = self.confirm_holders(cx, met).await?
+                taken = self.confirm_holders(cx, met).await?
             }
             None => {}
         }
-        lock_all(cx, self.context, new_keys).await.map(|_| skipped)
+        lock_all(cx, self.context, new_keys).await.map(|_| taken)
     }
 
     async fn read_arbiter_keys(&self, cx: &Cx, proposals: &[Proposal]) -> Result<()> {
@@ -102,16 +122,16 @@ impl Target<'_> {
         lock_all(cx, self.context, wanted).await.map(drop)
     }
 
-    /// Returns the places whose keys are taken, and that nobody is about to give up.
-    async fn confirm_holders(&self, cx: &Cx, met: Vec<(usize, Holder)>) -> Result<BTreeSet<usize>> {
-        let mut confirmed = BTreeSet::new();
+    /// Returns the keys that are still taken under a lock, so that nobody is about to give them up.
+    async fn confirm_holders(&self, cx: &Cx, met: Vec<(usize, Holder)>) -> Result<TakenKeys> {
+        let mut confirmed = TakenKeys::default();
         if lock_all(cx, self.context, met.iter().map(|(_, holder)| holder.key_lock.clone()).collect()).await?
         {
             for (place, Holder { key_lock, .. }) in met {
                 if let Newest::Row(..) =
                     self.newest(cx, key_lock.tree, &key_lock.key, ReadMode::Current).await?
                 {
-                    confirmed.insert(place);
+                    confirmed.by_place.insert(place, key_lock);
                 }
             }
         }

@@ -5,6 +5,7 @@
 mod conflicts;
 mod events;
 
+pub(super) use conflicts::TakenKeys;
 pub(super) use events::{EVENT_WINDOW, EventsAhead};
 
 use super::target::{Newest, Target};
