@@ -149,7 +149,12 @@ def test_an_export_ignores_the_settings_of_its_database(cluster):
     with psycopg.connect(host=HOST, port=cluster.ports[cluster.leader()], user=cluster.user, dbname="styled", autocommit=True) as styled:
         styled.execute("CREATE TABLE t AS SELECT date '2020-02-03' AS day, 0.1234567890123456::float8 AS share, interval '-1 day -2h'")
         styled.execute("ALTER TABLE t SHARD BY HASH")
-        for setting in ["datestyle = 'SQL, DMY'", "extra_float_digits = -10", "intervalstyle = sql_standard", "default_transaction_isolation = serializable"]:
+        for setting in [
+            "datestyle = 'SQL, DMY'",
+            "extra_float_digits = -10",
+            "intervalstyle = sql_standard",
+            "default_transaction_isolation = serializable",
+        ]:
             styled.execute(f"ALTER DATABASE styled SET {setting}")
     exported = cluster.orrery("export", f"data{cluster.follower()}/styled.db")
     assert "2020-02-03\t0.1234567890123456\t-1 days -02:00:00\n" in exported.stdout, exported.stderr

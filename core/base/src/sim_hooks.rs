@@ -267,6 +267,7 @@ injected_bugs! {
     ShardKeepsDeadRange = "go on skipping a range of deleted rows after a write to it",
     ShardJoinSkipsIntents = "look up the rows of a pushed-down join without waiting for prepared writes",
     ShardIgnoresReplacement = "use a timestamp without knowing of the shard that has replaced a lost one",
+    ShardGivesToReplaced = "give a span up after its rows were copied to a shard that has been replaced meanwhile",
     ShardOracleSkipsFence = "begin to lead the metadata group without passing the times that the last leader closed",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
     RaftStaleWriteVouches = "let the completion of an older write vouch for entries that were overwritten since",

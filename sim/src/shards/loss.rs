@@ -19,7 +19,17 @@ pub(super) struct Loss {
 
 impl Script {
     pub(super) fn lose_and_recover_a_shard(&mut self) -> Result<(), SeedOutcome> {
-        let Some(Loss { places, .. }) = self.cut_off_a_majority()? else { return Ok(()) };
+        let Some(Loss { shard, places }) = self.cut_off_a_majority()? else { return Ok(()) };
+        if self.world.rng.chance(1, 2) {
+            // The next shard begins to merge into the lost one, which must not cost it any row.
+            self.world.spawn(self.world.leader().unwrap_or(0), |cx, at| async move {
+                let Ok((shards, _)) = at.node.status(&cx).await else { return };
+                if let Some(next) = shards.iter().skip_while(|status| status.id != shard).nth(1) {
+                    // The judge of the history decides, whatever comes of it.
+                    drop(at.node.change(&cx, ShardAction::Merge { at: next.span.start.clone() }).await);
+                }
+            });
+        }
         self.until_done("recovering a shard", |client| {
             Box::pin(client.replace_lost_shard(|shard| ShardAction::Recover { shard, node: None }))
         })?;

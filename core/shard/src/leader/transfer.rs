@@ -10,10 +10,11 @@ use super::{Leader, State};
 use crate::key::BATCH_BYTES;
 use crate::map::{Shard, Transfer};
 use crate::message::{Activate, Attempt, GiveAway, Receive, ShardResult, Stop, StoredRow};
+use crate::router::Backoff;
 use crate::wait::unless;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::{self, ReadMode};
-use orrery_base::{Cx, Timestamp, TreeId, injected_bug, probe};
+use orrery_base::{Cx, SqlState, Timestamp, TreeId, injected_bug, probe};
 use std::collections::BTreeSet;
 
 /// The source freezes when a round has copied so few rows.
@@ -139,12 +140,29 @@ impl Leader {
             }
         }
         let mut frozen = self.freeze(cx).await?;
-        unless(self.router.sleep(cx, FROZEN_MICROS_MAX), sender.send_changes())
-            .await
-            .ok_or(Stop::Retry)??;
+        let finish = async {
+            sender.send_changes().await?;
+            self.confirm_transfer(cx, transfer).await
+        };
+        unless(self.router.sleep(cx, FROZEN_MICROS_MAX), finish).await.ok_or(Stop::Retry)??;
         let span = descriptor.span.without(span);
         let descriptor = Descriptor { span, transfer: *id, has_foreign_rows: true, ..descriptor };
         frozen.commit_descriptor(cx, descriptor).await.map(|()| true)
+    }
+
+    /// A lost target may come back after its replacement was made, and take the copy. The source must keep its span then (SHARD10).
+    async fn confirm_transfer(&self, cx: &Cx, transfer: &Transfer) -> ShardResult<()> {
+        let mut backoff = Backoff::for_metadata();
+        while !self.router.fetch_map(cx).await? {
+            backoff.pause(&self.router, cx).await?;
+        }
+        if self.router.map().transfer.as_ref() == Some(transfer)
+            || injected_bug!(cx.hooks(), ShardGivesToReplaced)
+        {
+            return Ok(());
+        }
+        probe!(cx.hooks(), "shards: a copy has gone to a shard that was replaced");
+        Err(Stop::fail(SqlState::CANNOT_CONNECT_NOW, "a shard of the transfer was replaced"))
     }
 
     /// Answers whether the rows were taken.
