@@ -191,3 +191,12 @@ def test_a_rollback_to_a_savepoint_frees_the_table(cluster, client, earlier):
         cluster.value("SET lock_timeout = '300ms'; TRUNCATE history")
     client.execute("COMMIT")
     assert client.execute("TABLE history").fetchall() == [(2,)]
+
+
+def test_a_writer_moves_to_learn_its_number(client):
+    with client.transaction(force_rollback=True):
+        client.execute("SAVEPOINT s")
+        assert value(client, "SHOW transaction_read_only") == "off"
+        client.execute("UPDATE users SET n = 0 WHERE id = 20")
+        assert value(client, "SELECT pg_current_xact_id_if_assigned() = pg_current_xact_id()")
+        assert not is_on_follower(client)

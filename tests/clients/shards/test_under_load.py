@@ -44,7 +44,7 @@ def test_three_nodes_grow_to_five_and_shrink_without_a_failed_transaction(cluste
         until(lambda: time.sleep(1) or cluster.value(holders) == 5)
         for node in (4, 5):
             assert "has no shards" in cluster.command(1, "drain", str(node))
-            until(lambda node=node: not list(cluster.home.glob(f"data{node}/shards/*/*")))
+            until(lambda node=node: not list(cluster.home.glob(f"data{node}/shards/*/[0-9]*")))
             cluster.command(1, "remove", str(node))
             cluster.stop(node)
     assert len(cluster.status(1)["members"]) == 3

@@ -350,6 +350,10 @@ impl<'a> Judge<'a> {
             return Need::Replica;
         }
         let Bound::Dml(statement) = &*planned.bound else { return Need::PrefersLeader };
+        // The number of a transaction that writes may be stored, so it must be one of the leader's.
+        if self.has_leases && statement.any_expr(placement::asks_for_transaction_number) {
+            return Need::Leader;
+        }
         let of_part = |part: &orrery_plan::Statement| match part.source() {
             plan if part.target().is_some() || plan.locks_rows() || plan.uses_shared_state => Need::Leader,
             plan if plan.calls_volatile_routine => Need::PrefersLeader,

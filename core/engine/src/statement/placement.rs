@@ -158,15 +158,14 @@ fn use_of(callee: &Callee) -> RoutineUse {
 fn needs_leader(expr: &Expr) -> bool {
     match expr {
         Expr::Call { function, .. } if function.name == "nextval" => false,
-        // Each node numbers its transactions by itself.
-        Expr::Call { function, .. }
-            if function.name.starts_with("txid_") || function.name.starts_with("pg_current_xact_id") =>
-        {
-            true
-        }
         Expr::Call { function, .. } if function.name == "set_config" => true,
-        _ => expr.uses_shared_state(),
+        _ => expr.uses_shared_state() || asks_for_transaction_number(expr),
     }
+}
+
+/// Each node numbers its transactions by itself.
+pub(crate) fn asks_for_transaction_number(expr: &Expr) -> bool {
+    matches!(expr, Expr::Call { function, .. } if function.name.starts_with("txid_") || function.name.starts_with("pg_current_xact_id"))
 }
 
 /// The last lines of EXPLAIN.

@@ -320,11 +320,13 @@ impl Modes {
                 deferrable: state.settings.deferrable,
             },
         };
-        Modes {
-            read_only: modes.read_only
-                || db.is_standby() && state.explicit.as_ref().and_then(|it| it.leased_txn()).is_none(),
-            ..modes
-        }
+        // Without shards, such a block would have moved to the leader by now.
+        let may_write_here = |block: &TransactionBlock| {
+            block.leased_txn().is_some()
+                || block.has_savepoints() && db.store.has_upgraded_shards() && db.store.has_sharded_trees()
+        };
+        let is_standby = db.is_standby() && !state.explicit.as_ref().is_some_and(may_write_here);
+        Modes { read_only: modes.read_only || is_standby, ..modes }
     }
 
     /// As settings: names and values.
