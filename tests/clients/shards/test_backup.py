@@ -103,7 +103,8 @@ def test_the_keys_of_shards_change_with_their_directory(tmp_path):
         until(lambda: not any(cluster.value("SELECT is_rotating FROM orrery.encryption_keys", it) for it in NODES))
         for node in NODES:
             cluster.kill(node)
-        assert {cluster.orrery("key", "list", str(it)).stdout for it in tmp_path.glob("data*/shards/*/[0-9]*/shard.db")} == {"second\tkey\n"}
+        replicas = tmp_path.glob("data*/shards/*/[0-9]*/shard.db")
+        assert {cluster.orrery("key", "list", str(replica)).stdout for replica in replicas} == {"second\tkey\n"}
         cluster.options[-1] = "new"
         for node in NODES:
             cluster.start(node)
