@@ -22,10 +22,10 @@ from postgres_oracle.records import records  # noqa: E402
 
 SLT = HERE.parent / "slt"
 CREATE = re.compile(r"^create\s+table\s+(?:if not exists\s+)?([\w.]+)", re.IGNORECASE | re.MULTILINE)
-# What shards lack: a long history, hypertables, column leaves, exact sizes, one statement log, cursors on demand.
+# What shards lack: a long history, hypertables, column leaves, exact sizes, one statement log.
 # The last file ends its own session.
 LEFT_OUT = re.compile(
-    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_[jt]|result_cache|on_demand"
+    r"eras|system_time|history_is_kept|partitions/past|time_series/|columns/|explain/|sizes|advice_[jt]|result_cache"
     r"|unsupported/queries"
 )
 NAMES = sorted(str(it.relative_to(SLT)) for it in SLT.rglob("*.slt") if CREATE.search(it.read_text()))

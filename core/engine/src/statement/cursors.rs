@@ -68,7 +68,9 @@ pub(crate) async fn declare(
     let fields: Vec<Field> = fields.into_iter().map(|it| it.1).collect();
     let table = |name: &str| name.strip_prefix(KEY_OF)?.parse::<u32>().ok();
     let keys = keys.into_iter().filter_map(|(place, field)| Some((table(&field.name)?, place))).collect();
-    let (row_count, rows) = if !hold && running.can_pause(plan) {
+    // A follower's transaction may move to the leader, and a paused query cannot go with it.
+    let may_move = running.session.db.store.is_following();
+    let (row_count, rows) = if !hold && !may_move && running.can_pause(plan) {
         let rest = Arc::default();
         running.pause(plan, &ready, &values, &rest)?;
         (0, CursorRows::First { read: Box::new(spool::writer(running.state, &running.session.db)), rest })

@@ -33,11 +33,9 @@ impl Running<'_> {
             _ => None,
         });
         let may_restart = self.scope.isolation == Isolation::ReadCommitted && restarts.contains(&true);
-        // A follower's transaction may move to the leader. Shards and maintained views are read in snapshots of their own.
-        let keeps_snapshot = !self.scope.is_time_travel
-            && !self.session.db.store.is_following()
-            && !self.session.db.store.has_sharded_trees()
-            && !plan.tables.iter().any(|table| table.is_maintained());
+        // Maintained views are read in snapshots of their own.
+        let keeps_snapshot =
+            !self.scope.is_time_travel && !plan.tables.iter().any(|table| table.is_maintained());
         keeps_snapshot && !may_restart
     }
 
