@@ -111,6 +111,19 @@ def test_a_batch_that_waits_has_no_lock_from_further_on(cluster, first, batch, s
         waiting.result()
 
 
+@pytest.mark.parametrize("node", NODES)
+def test_a_short_insert_that_waits_has_no_lock_from_further_on(cluster, node):
+    # One of the nodes leads the shard, and so gets the second lock without a request.
+    with ThreadPoolExecutor() as pool, cluster.connect(node) as waiter, cluster.connect(2) as holder:
+        with waiter.transaction(force_rollback=True):
+            with holder.transaction(force_rollback=True):
+                holder.execute("INSERT INTO sharded.notes (id) VALUES (-1)")
+                waiting = pool.submit(waiter.execute, "INSERT INTO sharded.notes (id) VALUES (-1), (-2)")
+                until(lambda: cluster.value("SELECT count(*) FROM pg_locks WHERE NOT granted", 1))
+                holder.execute("INSERT INTO sharded.notes (id) VALUES (-2)")
+            assert waiting.result().rowcount == 2
+
+
 def test_a_row_that_goes_during_a_wait_is_not_skipped(cluster):
     cluster.value("CREATE TABLE ensured (id int PRIMARY KEY); ALTER TABLE ensured SHARD BY HASH; INSERT INTO ensured VALUES (2), (3), (4)")
     with ThreadPoolExecutor() as pool, cluster.connect(2) as other:
@@ -145,6 +158,26 @@ def test_a_row_that_repeats_one_of_its_batch_keeps_no_lock(cluster):
         inserter.execute("INSERT INTO sharded.users SELECT 1000 + n / 2, 'k' || n FROM generate_series(0, 9) n ON CONFLICT DO NOTHING")
         with other.transaction(force_rollback=True):
             other.execute("INSERT INTO sharded.users VALUES (2000, 'k1')")
+
+
+def test_a_cursor_locks_only_the_rows_that_were_fetched(cluster):
+    with cluster.connect(1) as reader, reader.transaction(force_rollback=True):
+        reader.execute("DECLARE c CURSOR FOR SELECT id FROM sharded.notes ORDER BY id FOR UPDATE; FETCH 3 FROM c")
+        assert cluster.value("SELECT min(id) FROM (SELECT id FROM sharded.notes FOR UPDATE SKIP LOCKED) free", 2) == 3
+
+
+def test_a_cursor_keeps_its_snapshot_through_splits_and_staged_writes(cluster):
+    cluster.value("CREATE TABLE paged (id int PRIMARY KEY, n int); ALTER TABLE paged SHARD BY RANGE")
+    cluster.value("INSERT INTO paged SELECT id, 0 FROM generate_series(1, 9000) id")
+    with cluster.connect(1) as reader, reader.transaction(force_rollback=True):
+        reader.execute("UPDATE paged SET n = 1 WHERE id % 1000 = 0; DECLARE c CURSOR FOR SELECT * FROM paged ORDER BY id")
+        rows = reader.execute("FETCH 10 FROM c").fetchall()
+        cluster.value("ALTER TABLE paged SPLIT AT VALUES (5000)", 2)
+        cluster.value("DELETE FROM paged WHERE id = 8999", 2)
+        # This outgrows the memory, so the transaction stages its writes.
+        reader.execute("UPDATE paged SET n = 2")
+        rows += reader.execute("FETCH ALL FROM c").fetchall()
+    assert rows == [(id, int(id % 1000 == 0)) for id in range(1, 9001)]
 
 
 def test_a_cascade_finds_a_row_that_an_earlier_action_has_changed(cluster):

@@ -52,6 +52,9 @@ impl Running<'_> {
         let (scratch, mut batch) = (&mut state.plans.scratch, None);
         // Where the transaction stood before it asked for a row's lock instead of the row.
         let mut before_early_lock = None;
+        // A run takes locks in shards out of their order, so it gives them all back before anything waits.
+        let start = db.store.has_sharded_trees().then(|| txn.savepoint());
+        let mut has_assumed = false;
         for _ in 0..LOAD_COUNT_MAX {
             let outcome = plan.run(&context, scratch, &mut |rows| rows.batch(0).map(|it| batch = it).is_ok());
             if let (RowOutcome::Done(0) | RowOutcome::Fallback, Some(before)) = (outcome, before_early_lock) {
@@ -80,16 +83,21 @@ impl Running<'_> {
                     txn.load(self.cx, page).await?
                 }
                 RowOutcome::Assumed => {
+                    has_assumed = true;
                     if !scratch.lock_assumed(self.cx, txn).await? {
-                        // The batch executor waits for the locks one by one.
-                        return Ok(None);
+                        break;
                     }
                 }
+                RowOutcome::Locked | RowOutcome::Fallback if has_assumed => break,
                 RowOutcome::Locked => scratch.wait_for_row(self.cx, txn).await?,
                 RowOutcome::Fallback => return Ok(None),
             }
         }
-        probe!(self.cx.hooks(), "row executor: too many waits");
+        match start.filter(|_| has_assumed) {
+            // The batch executor waits for the locks one by one.
+            Some(start) => txn.rollback_to(start),
+            None => probe!(self.cx.hooks(), "row executor: too many waits"),
+        }
         Ok(None)
     }
 
