@@ -195,8 +195,18 @@ def test_a_rollback_to_a_savepoint_frees_the_table(cluster, client, earlier):
 
 def test_a_writer_moves_to_learn_its_number(client):
     with client.transaction(force_rollback=True):
-        client.execute("SAVEPOINT s")
-        assert value(client, "SHOW transaction_read_only") == "off"
+        for statement in ("SAVEPOINT s", "RELEASE s"):
+            client.execute(statement)
+            assert value(client, "SHOW transaction_read_only") == "off"
         client.execute("UPDATE users SET n = 0 WHERE id = 20")
         assert value(client, "SELECT pg_current_xact_id_if_assigned() = pg_current_xact_id()")
         assert not is_on_follower(client)
+
+
+@pytest.mark.parametrize("first", ["SELECT", "SAVEPOINT s"])
+def test_a_transaction_keeps_the_number_that_it_had_before_its_first_write(client, first):
+    with client.transaction(force_rollback=True):
+        client.execute(first)
+        number = value(client, "SELECT txid_current()")
+        client.execute("UPDATE users SET n = 0 WHERE id = 20")
+        assert value(client, "SELECT txid_current()") == number

@@ -350,8 +350,9 @@ impl<'a> Judge<'a> {
             return Need::Replica;
         }
         let Bound::Dml(statement) = &*planned.bound else { return Need::PrefersLeader };
-        // The number of a transaction that writes may be stored, so it must be one of the leader's.
-        if self.has_leases && statement.any_expr(placement::asks_for_transaction_number) {
+        // A transaction's number may be stored and must not change, so it must be one of the leader's.
+        let asks_for_number = statement.any_expr(placement::asks_for_transaction_number);
+        if self.has_leases && asks_for_number {
             return Need::Leader;
         }
         let of_part = |part: &orrery_plan::Statement| match part.source() {
@@ -364,7 +365,7 @@ impl<'a> Judge<'a> {
             placement.routines == RoutineUse::RunsStatements
                 && (self.kind != RunKind::Tentative || placement.has_needed_leader.load(Ordering::Relaxed))
         });
-        let least = if may_write_in_routine { Need::PrefersLeader } else { Need::Replica };
+        let least = if may_write_in_routine || asks_for_number { Need::PrefersLeader } else { Need::Replica };
         statement.parts().into_iter().map(of_part).fold(least, Need::max)
     }
 }

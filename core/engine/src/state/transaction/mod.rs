@@ -46,6 +46,7 @@ pub(crate) struct TransactionBlock {
     /// A statement failed, so only ROLLBACK is accepted (25P02).
     pub(crate) failed: bool,
     savepoints: Vec<NamedSavepoint>,
+    has_had_savepoint: bool,
     moved: moving::MovedParts,
     /// The settings before the transaction's first SET, which ROLLBACK restores.
     settings_at_begin: Option<Arc<Settings>>,
@@ -108,6 +109,7 @@ impl TransactionBlock {
             only_locked: false,
             failed: false,
             savepoints: Vec::new(),
+            has_had_savepoint: false,
             moved: moving::MovedParts::default(),
             settings_at_begin: None,
             settings_session: None,
@@ -143,6 +145,7 @@ impl TransactionBlock {
 
     /// SAVEPOINT name
     pub(crate) fn savepoint(&mut self, name: String, settings: &Settings, marks: Marks) {
+        self.has_had_savepoint = true;
         self.savepoints.push(NamedSavepoint {
             name,
             at: self.txn.as_ref().map(|txn| txn.savepoint()),
@@ -323,7 +326,7 @@ impl Modes {
         // Without shards, such a block would have moved to the leader by now.
         let may_write_here = |block: &TransactionBlock| {
             block.leased_txn().is_some()
-                || block.has_savepoints() && db.store.has_upgraded_shards() && db.store.has_sharded_trees()
+                || block.has_had_savepoint && db.store.has_upgraded_shards() && db.store.has_sharded_trees()
         };
         let is_standby = db.is_standby() && !state.explicit.as_ref().is_some_and(may_write_here);
         Modes { read_only: modes.read_only || is_standby, ..modes }
