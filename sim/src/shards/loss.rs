@@ -19,15 +19,11 @@ pub(super) struct Loss {
 
 impl Script {
     pub(super) fn lose_and_recover_a_shard(&mut self) -> Result<(), SeedOutcome> {
-        let Some(Loss { shard, places }) = self.cut_off_a_majority()? else { return Ok(()) };
+        let Some(Loss { places, .. }) = self.cut_off_a_majority()? else { return Ok(()) };
         if self.world.rng.chance(1, 2) {
             // The next shard begins to merge into the lost one, which must not cost it any row.
-            self.world.spawn(self.world.leader().unwrap_or(0), |cx, at| async move {
-                let Ok((shards, _)) = at.node.status(&cx).await else { return };
-                if let Some(next) = shards.iter().skip_while(|status| status.id != shard).nth(1) {
-                    // The judge of the history decides, whatever comes of it.
-                    drop(at.node.change(&cx, ShardAction::Merge { at: next.span.start.clone() }).await);
-                }
+            self.start(self.world.leader().unwrap_or(0), true, |client| {
+                Box::pin(client.merge_into_lost_shard())
             });
         }
         self.until_done("recovering a shard", |client| {
@@ -84,6 +80,17 @@ impl Client {
         });
         lock(&self.history).loss = loss;
         Ok(())
+    }
+
+    async fn merge_into_lost_shard(&mut self) -> Result<()> {
+        let Loss { shard, .. } = lock(&self.history).loss.expect("a shard was chosen");
+        let (shards, _) = self.at.node.status(&self.cx).await?;
+        let Some(next) = shards.iter().skip_while(|status| status.id != shard).nth(1) else { return Ok(()) };
+        match self.at.node.change(&self.cx, ShardAction::Merge { at: next.span.start.clone() }).await {
+            // The balancer has removed the boundary meanwhile.
+            Err(error) if error.code() == SqlState::INVALID_PARAMETER_VALUE => Ok(()),
+            outcome => outcome,
+        }
     }
 
     async fn replace_lost_shard(&mut self, action: fn(u64) -> ShardAction) -> Result<()> {
