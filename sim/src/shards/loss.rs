@@ -2,13 +2,14 @@
 //! back with that majority, and the history must still be true (SHARD10). Others end by abandoning a shard, after the last check.
 
 use super::clients::Client;
-use super::script::Script;
+use super::script::{Script, is_legal};
 use super::world::METADATA_NODE_COUNT;
 use crate::report::SeedOutcome;
 use orrery_base::sharding::ShardAction;
 use orrery_base::task::lock;
 use orrery_base::{Result, SqlState};
 use orrery_store::sharded::Shards;
+use std::sync::Arc;
 
 /// A shard, and the places of the two nodes that are cut off.
 #[derive(Clone, Copy)]
@@ -19,12 +20,9 @@ pub(super) struct Loss {
 
 impl Script {
     pub(super) fn lose_and_recover_a_shard(&mut self) -> Result<(), SeedOutcome> {
-        let Some(Loss { places, .. }) = self.cut_off_a_majority()? else { return Ok(()) };
+        let Some(Loss { shard, places }) = self.cut_off_a_majority()? else { return Ok(()) };
         if self.world.rng.chance(1, 2) {
-            // The next shard begins to merge into the lost one, which must not cost it any row.
-            self.start(self.world.leader().unwrap_or(0), true, |client| {
-                Box::pin(client.merge_into_lost_shard())
-            });
+            self.begin_merge_into(shard);
         }
         self.until_done("recovering a shard", |client| {
             Box::pin(client.replace_lost_shard(|shard| ShardAction::Recover { shard, node: None }))
@@ -48,6 +46,30 @@ impl Script {
             })?;
         }
         self.heal()
+    }
+
+    /// Begins to merge the next shard into the lost one, which must not cost it any row.
+    fn begin_merge_into(&self, lost: u64) {
+        // The merge lasts until the shard is recovered, so it must not count as a client that the script waits for.
+        let history = Arc::downgrade(&self.history);
+        self.world.spawn(self.world.leader().unwrap_or(0), |cx, at| async move {
+            let merge = async {
+                let (shards, _) = at.node.status(&cx).await?;
+                match shards.iter().skip_while(|status| status.id != lost).nth(1) {
+                    Some(next) => {
+                        at.node.change(&cx, ShardAction::Merge { at: next.span.start.clone() }).await
+                    }
+                    None => Ok(()),
+                }
+            };
+            // The balancer may have removed the boundary meanwhile.
+            if let Err(error) = merge.await
+                && !(is_legal(&error, false) || error.code() == SqlState::INVALID_PARAMETER_VALUE)
+                && let Some(history) = history.upgrade()
+            {
+                lock(&history).failure.get_or_insert(format!("the merge into shard {lost}: {error:?}"));
+            }
+        });
     }
 
     /// The two nodes still reach each other. Returns `None` if the metadata group would lose its majority too.
@@ -80,17 +102,6 @@ impl Client {
         });
         lock(&self.history).loss = loss;
         Ok(())
-    }
-
-    async fn merge_into_lost_shard(&mut self) -> Result<()> {
-        let Loss { shard, .. } = lock(&self.history).loss.expect("a shard was chosen");
-        let (shards, _) = self.at.node.status(&self.cx).await?;
-        let Some(next) = shards.iter().skip_while(|status| status.id != shard).nth(1) else { return Ok(()) };
-        match self.at.node.change(&self.cx, ShardAction::Merge { at: next.span.start.clone() }).await {
-            // The balancer has removed the boundary meanwhile.
-            Err(error) if error.code() == SqlState::INVALID_PARAMETER_VALUE => Ok(()),
-            outcome => outcome,
-        }
     }
 
     async fn replace_lost_shard(&mut self, action: fn(u64) -> ShardAction) -> Result<()> {

@@ -331,7 +331,7 @@ impl Script {
     }
 }
 
-fn is_legal(error: &Error, is_calm: bool) -> bool {
+pub(super) fn is_legal(error: &Error, is_calm: bool) -> bool {
     let of_faults = [
         SqlState::READ_ONLY_SQL_TRANSACTION,
         SqlState::TRANSACTION_RESOLUTION_UNKNOWN,
