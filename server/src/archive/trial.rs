@@ -37,24 +37,43 @@ pub(super) async fn run(
     generation: String,
     source: DrivenStore,
 ) -> Result<()> {
-    let sample = sample_for(&archive, &name, &source);
+    let mut sample = sample_for(&archive, &name, &source);
+    loop {
+        let outcome = try_sample(&archive, &name, &generation, &source, sample).await;
+        // Under a load the archive grows and the disk fills while the database is hashed, so the sample may no longer fit.
+        let next = sample_for(&archive, &name, &source);
+        let lacks_space = outcome.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL);
+        if !lacks_space || part_count(next) <= part_count(sample) {
+            return outcome;
+        }
+        sample = next;
+    }
+}
+
+async fn try_sample(
+    archive: &Arc<Archive>,
+    name: &str,
+    generation: &str,
+    source: &DrivenStore,
+    sample: ShardSample,
+) -> Result<()> {
     let hash = move |cx, store: Arc<orrery_store::Store>| async move { store.hash_trees(&cx, sample).await };
     let (mut expected, timestamp) = source.run(hash).await?;
     let index = source.run(|cx, store| async move { store.durable_through(&cx).await }).await?;
     let has_snapshot = |it: &&Generation| {
         it.id == generation && it.end.index >= index && (!it.has_shards || it.complete_through >= timestamp.0)
     };
-    while archive.stored().newest(&name).filter(has_snapshot).is_none() {
+    while archive.stored().newest(name).filter(has_snapshot).is_none() {
         tokio::time::sleep(archive.settings.interval / 4).await;
     }
     // Everything comes from the storage, as in a real restore.
-    let objects: Arc<dyn Objects> = Arc::new(Persistent { archive: archive.clone(), database: name.clone() });
+    let objects: Arc<dyn Objects> =
+        Arc::new(Persistent { archive: archive.clone(), database: name.to_owned() });
     let (manifest, _) = Manifest::read(&*objects).await?.ok_or_else(|| unusable_manifest("missing"))?;
     let generation =
-        manifest.newest(&name).filter(has_snapshot).ok_or_else(|| unusable_manifest("out of date"))?;
+        manifest.newest(name).filter(has_snapshot).ok_or_else(|| unusable_manifest("out of date"))?;
     roles_at(&*objects, &manifest, None).await?;
-    let part_count = if let ShardSample::Part { count, .. } = sample { count } else { 1 };
-    check_space(&archive.data, needed_bytes(generation, &source, part_count))?;
+    check_space(&archive.data, needed_bytes(generation, source, part_count(sample)))?;
     let _scratch = Scratch(&archive.data);
     let copy = DrivenStore::create(
         &archive.data.join(SCRATCH).join("trial"),
@@ -77,6 +96,10 @@ pub(super) async fn run(
             Err(Error::corrupt(format!("its state hash differs from the database's, in tree {tree}")))
         }
     }
+}
+
+fn part_count(sample: ShardSample) -> u64 {
+    if let ShardSample::Part { count, .. } = sample { count } else { 1 }
 }
 
 /// The largest sample that takes at most half of the free space. Each trial draws another.
