@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// An archive that lags further needs a new base.
 const ARCHIVE_LAG_MICROS_MAX: u64 = 3_600_000_000;
+/// A process counts its calls from a random number, so two that are further apart are of different processes.
+const CALL_DISTANCE_MAX: u64 = 1 << 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CallId {
@@ -103,7 +105,9 @@ impl Node {
 
     fn serve_for_metadata(self: &Arc<Self>, id: CallId, request: MetadataRequest) {
         let member = self.router.metadata_member();
-        let Some(controller) = self.controller() else {
+        // A late copy of a command must not undo a later one. A caller that still waits for it asks again.
+        let is_late = matches!(request, MetadataRequest::Change { .. }) && !self.record_command(id);
+        let Some(controller) = self.controller().filter(|_| !is_late) else {
             return self.answer(id, Reply::NotLeader { hint: leader_of(member) });
         };
         let Some(wanted) = TimeCall::wanted_by(&request) else {
@@ -119,6 +123,18 @@ impl Node {
             });
             controller.queue_time_call(TimeCall { wanted, answer });
         }
+    }
+
+    /// Returns `false` if a later command of the same process has arrived before this one.
+    fn record_command(&self, id: CallId) -> bool {
+        let mut latest_commands = lock(&self.latest_commands);
+        let latest = latest_commands.entry(id.caller).or_insert(id.number);
+        if (1..CALL_DISTANCE_MAX).contains(&latest.wrapping_sub(id.number)) {
+            probe!(self.router.hooks, "shards: a late command is refused");
+            return false;
+        }
+        *latest = id.number;
+        true
     }
 
     fn serve_in_task<F: Future<Output = ShardResult<Reply>> + Send + 'static>(

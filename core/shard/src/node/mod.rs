@@ -46,6 +46,8 @@ pub struct Node {
     transactions: Arc<Transactions>,
     /// The calls that are under way here, and whether each has seen a tick.
     serving: Mutex<BTreeMap<dispatch::CallId, bool>>,
+    /// For each caller, the number of its latest call with an operator's command.
+    latest_commands: Mutex<BTreeMap<NodeNumber, u64>>,
     map_has_changed: Signal,
     tree_sizes: Mutex<TreeSizes>,
 }
@@ -74,6 +76,7 @@ impl Node {
             followed_version: AtomicU64::new(0),
             controller: Mutex::default(),
             serving: Mutex::default(),
+            latest_commands: Mutex::default(),
             map_has_changed: Signal::default(),
             tree_sizes: Mutex::default(),
         });
