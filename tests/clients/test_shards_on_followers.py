@@ -210,3 +210,16 @@ def test_a_transaction_keeps_the_number_that_it_had_before_its_first_write(clien
         number = value(client, "SELECT txid_current()")
         client.execute("UPDATE users SET n = 0 WHERE id = 20")
         assert value(client, "SELECT txid_current()") == number
+
+
+def test_a_locking_cursor_over_sharded_partitions_outlasts_a_delete(cluster, client):
+    cluster.value("""CREATE TABLE jobs (id int PRIMARY KEY) PARTITION BY RANGE (id);
+                     CREATE TABLE early_jobs PARTITION OF jobs FOR VALUES FROM (0) TO (5);
+                     INSERT INTO jobs VALUES (1), (2), (3);
+                     ALTER TABLE early_jobs SHARD BY RANGE""")
+    with client.transaction():
+        client.execute("DECLARE queue CURSOR FOR SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED")
+        assert value(client, "FETCH 1 queue") == 1
+        cluster.value("DELETE FROM jobs WHERE id IN (SELECT id FROM jobs WHERE id = 2 FOR UPDATE SKIP LOCKED)")
+        # The cursor has each row that the other transaction has left.
+        assert client.execute("FETCH ALL queue").fetchall() == client.execute("SELECT id FROM jobs WHERE id > 1 ORDER BY id").fetchall()

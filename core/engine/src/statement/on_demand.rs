@@ -12,6 +12,7 @@ use crate::statement::spool;
 use orrery_base::kv::Isolation;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_exec::{Batch, Query};
+use orrery_plan::logical::RowMark;
 use orrery_plan::{Op, Plan, Statement};
 use orrery_sql::ddl::Ddl;
 use orrery_types::datum::Datum;
@@ -25,10 +26,15 @@ impl Running<'_> {
             .catalog
             .as_ref()
             .is_none_or(|catalog| self.state.settings.on_changed_row.restarts(catalog));
+        // Only a restart finds a row that has left its partition, unless the store tracks that. Shards do not.
+        let may_lose_row = |mark: &RowMark| {
+            let mut members = mark.members.iter().flat_map(|(_, tables)| tables.values());
+            members.any(|table| prefers_restart || self.session.db.store.sharded_tree(table.tree).is_some())
+        };
         // A statement cannot restart once it has given a row.
         let restarts = plan.gather(&|node| match &node.op {
-            Op::LockRows { is_simple, row_recheck, .. } => {
-                Some(row_recheck.is_none() || prefers_restart && !is_simple)
+            Op::LockRows { is_simple, row_recheck, marks, .. } => {
+                Some(row_recheck.is_none() || prefers_restart && !is_simple || marks.iter().any(may_lose_row))
             }
             _ => None,
         });
