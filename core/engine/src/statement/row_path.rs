@@ -61,6 +61,7 @@ impl Running<'_> {
                 // The row may not qualify, and then must not stay locked.
                 txn.rollback_to(before);
             }
+            has_assumed |= scratch.has_assumed_locks();
             match outcome {
                 RowOutcome::Done(row_count) => {
                     if let Some(table) = statement.target() {
@@ -83,7 +84,6 @@ impl Running<'_> {
                     txn.load(self.cx, page).await?
                 }
                 RowOutcome::Assumed => {
-                    has_assumed = true;
                     if !scratch.lock_assumed(self.cx, txn).await? {
                         break;
                     }

@@ -90,6 +90,11 @@ impl RowScratch {
         txn.lock(cx, tree, &self.key, mode, Wait::Block).await.map(drop)
     }
 
+    /// Whether the last run went on past a lock that it did not have.
+    pub fn has_assumed_locks(&self) -> bool {
+        !self.assumed.is_empty()
+    }
+
     /// After [`RowOutcome::Assumed`], asks for all those locks at once. Returns whether they were free.
     pub async fn lock_assumed(&mut self, cx: &Cx, txn: &dyn Transaction) -> Result<bool> {
         orrery_base::sharding::lock_at_once(cx, txn, std::mem::take(&mut self.assumed)).await
