@@ -108,6 +108,25 @@ def test_writes_that_the_text_does_not_show(client):
     assert [one(client, sql) for sql in hidden] == [1, 2, 3, 1]
 
 
+def test_monitoring_that_guards_the_transaction_number_sees_a_follower(client):
+    guarded = "SELECT pg_is_in_recovery(), CASE WHEN pg_is_in_recovery() THEN NULL ELSE txid_current() END"
+    assert client.execute(guarded).fetchone() == (True, None)
+    with client.transaction():
+        assert client.execute(guarded).fetchone() == (True, None)
+
+
+@pytest.mark.parametrize("body", ["txid_current()", "(SELECT txid_current() FROM pg_class LIMIT 1)"])
+def test_a_stable_routine_gets_the_number_that_the_transaction_keeps(client, body):
+    client.execute(f"CREATE OR REPLACE FUNCTION number() RETURNS bigint STABLE LANGUAGE plpgsql AS 'BEGIN RETURN {body}; END'")
+    with client.transaction(force_rollback=True):
+        number = one(client, "SELECT number()")
+        client.execute("CREATE TABLE numbered ()")
+        assert one(client, "SELECT number()") == number
+    client.execute("BEGIN READ ONLY")
+    assert one(client, "SELECT number() > 0 AND pg_is_in_recovery()")
+    client.execute("COMMIT")
+
+
 def test_settings_and_roles_are_the_same_on_both_nodes(client):
     shown = "concat_ws(' ', current_user, current_setting('a.b'), current_setting('work_mem'), timestamptz '2020-01-02 12:00Z')"
     client.execute("CREATE ROLE guest; GRANT ALL ON t, t_id_seq TO guest")

@@ -362,10 +362,12 @@ impl<'a> Judge<'a> {
         };
         // Even a routine that cannot write may call one that does.
         let may_write_in_routine = placement::of(&planned).is_some_and(|placement| {
-            placement.routines == RoutineUse::RunsStatements
-                && (self.kind != RunKind::Tentative || placement.has_needed_leader.load(Ordering::Relaxed))
+            placement.routines == RoutineUse::RunsStatements && self.kind != RunKind::Tentative
+                || placement.has_needed_leader.load(Ordering::Relaxed)
         });
-        let least = if may_write_in_routine || asks_for_number { Need::PrefersLeader } else { Need::Replica };
+        // Monitoring asks for the number only if this node is no follower, so it must get this node's answer.
+        let needs_number = asks_for_number && !statement.any_expr(placement::asks_for_recovery);
+        let least = if may_write_in_routine || needs_number { Need::PrefersLeader } else { Need::Replica };
         statement.parts().into_iter().map(of_part).fold(least, Need::max)
     }
 }

@@ -4,12 +4,9 @@
 //! [`orrery_base::Cause::NeedsLeader`], which no handler catches. It is undone, and starts again on the leader.
 
 use crate::session::Session;
-use crate::state::transaction::Marks;
+use crate::state::transaction::{Marks, TENTATIVE_SAVEPOINT};
 use orrery_base::Result;
 use std::sync::Arc;
-
-/// No user can write this name.
-const SAVEPOINT: &str = "\0tentative";
 
 impl Session {
     /// Keeps an error of the next statement from undoing the earlier ones. [`Session::end_tentative`] or
@@ -18,14 +15,16 @@ impl Session {
         self.handle.slot.with(|state| {
             let marks = Marks { cursors: state.cursors.count(), channels: state.channels.mark() };
             if let Some(block) = &mut state.explicit {
-                block.savepoint(SAVEPOINT.to_owned(), &state.settings, marks);
+                block.savepoint(TENTATIVE_SAVEPOINT.to_owned(), &state.settings, marks);
             }
         });
     }
 
     /// Accepts the statement's outcome. After an error, the caller must fail the transaction.
     pub fn end_tentative(&self) {
-        self.handle.slot.with(|state| state.explicit.as_mut().map(|block| block.forget_savepoint(SAVEPOINT)));
+        self.handle
+            .slot
+            .with(|state| state.explicit.as_mut().map(|block| block.forget_savepoint(TENTATIVE_SAVEPOINT)));
     }
 
     /// Takes the failed statement back. Errors: 55006 while it runs.
@@ -37,8 +36,8 @@ impl Session {
             state.roll_back_block();
             return Ok(());
         };
-        let (settings, marks) = block.rollback_to(SAVEPOINT)?;
-        block.forget_savepoint(SAVEPOINT);
+        let (settings, marks) = block.rollback_to(TENTATIVE_SAVEPOINT)?;
+        block.forget_savepoint(TENTATIVE_SAVEPOINT);
         state.settings = Arc::new(settings);
         state.cursors.rolled_back_to(marks.cursors);
         state.channels.roll_back_to(marks.channels);

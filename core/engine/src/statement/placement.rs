@@ -168,6 +168,10 @@ pub(crate) fn asks_for_transaction_number(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { function, .. } if function.name.starts_with("txid_") || function.name.starts_with("pg_current_xact_id"))
 }
 
+pub(crate) fn asks_for_recovery(expr: &Expr) -> bool {
+    matches!(expr, Expr::Call { function, .. } if function.name == "pg_is_in_recovery")
+}
+
 /// The last lines of EXPLAIN.
 pub(super) fn explain(db: &DatabaseState, planned: &Planned, context: &EvalContext<'_>) -> Vec<String> {
     let name_if_sharded =

@@ -576,6 +576,8 @@ impl Running<'_> {
         if self.scope.txn.has_written() {
             self.state.numbered_txn.store(txn, Ordering::Relaxed);
         }
+        let may_move = store.is_following()
+            && self.state.explicit.as_ref().is_some_and(|block| block.can_restart_on_leader());
         orrery_expr::functions::Running {
             trigger_depth: self.scope.calls.frame.as_ref().map_or(0, |it| it.trigger_depth),
             clock: Arc::new(self.cx.now().into()),
@@ -586,7 +588,7 @@ impl Running<'_> {
             regexes: self.state.regexes.clone(),
             sample_seed: Arc::default(),
             followed_until: store.is_following().then(|| store.published().micros()),
-            writes_on_follower: self.scope.txn.uses_leases(),
+            needs_leaders_number: self.scope.txn.uses_leases() || may_move,
         }
     }
 

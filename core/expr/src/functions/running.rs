@@ -30,8 +30,8 @@ pub struct Running {
     pub sample_seed: Arc<OnceLock<u64>>,
     /// On a cluster's node that does not lead: the time of the last commit that it has applied.
     pub followed_until: Option<u64>,
-    /// The transaction writes on such a node.
-    pub writes_on_follower: bool,
+    /// The transaction is on such a node, and writes there or may go on to write on the leader.
+    pub needs_leaders_number: bool,
 }
 
 type Eval = fn(&EvalContext<'_>, &[Value], usize) -> Result<Value>;
@@ -61,7 +61,7 @@ fn clock(context: &EvalContext<'_>) -> Result<i64> {
 /// Each node numbers its transactions by itself, so only the leader's numbers may be stored.
 fn numbered<'a>(context: &EvalContext<'a>) -> Result<&'a Running> {
     let running = running(context)?;
-    match running.writes_on_follower {
+    match running.needs_leaders_number {
         true => Err(Error::needs_leader("it asks for the transaction's number")),
         false => Ok(running),
     }

@@ -22,6 +22,9 @@ use orrery_store::{Txn, TxnOptions};
 use orrery_types::catalog::Catalog;
 use std::sync::Arc;
 
+/// Where a statement began that may start again on the leader. No user can write this name.
+pub(crate) const TENTATIVE_SAVEPOINT: &str = "\0tentative";
+
 /// An open transaction block. The store's transaction begins with the first statement, which therefore takes
 /// the snapshot, as in PostgreSQL.
 pub(crate) struct TransactionBlock {
@@ -167,6 +170,15 @@ impl TransactionBlock {
     pub(crate) fn can_move(&self) -> bool {
         let has_snapshot = self.txn.is_some() && self.level.isolation() != Isolation::ReadCommitted;
         !(self.failed || self.has_savepoints() || has_snapshot)
+    }
+
+    /// Whether the running statement could start again on the leader, where a later write would take the block anyway.
+    pub(crate) fn can_restart_on_leader(&self) -> bool {
+        let is_tentative = self.savepoints.last().is_some_and(|last| last.name == TENTATIVE_SAVEPOINT);
+        is_tentative
+            && !self.is_implicit
+            && !self.read_only
+            && self.level.isolation() == Isolation::ReadCommitted
     }
 
     /// Whether ROLLBACK TO could restore an earlier state.
