@@ -12,7 +12,7 @@ from psycopg import errors
 
 NINE = range(1, 10)
 DISK_MB = 420
-ROW_COUNT, BODY_BYTES, ROWS_PER_COPY = 300_000, 1500, 5000
+ROW_COUNT, BODY_BYTES, ROWS_PER_COPY = 60_000, 7500, 1000
 SUMMARY = "SELECT array[count(*), sum(length(body)), sum(hashtext(body)), sum(tag)]::text FROM events"
 
 
