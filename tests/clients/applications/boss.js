@@ -1,12 +1,12 @@
 // pg-boss installs its schema, and takes jobs through priorities, a retry, a dead letter queue and maintenance.
 import assert from "node:assert/strict";
-import PgBoss from "pg-boss";
+import { PgBoss } from "pg-boss";
 
 const boss = new PgBoss(process.argv[2]);
 await boss.start();
 await boss.createQueue("dead");
 await boss.createQueue("mail", { retryLimit: 1, deadLetter: "dead" });
-await boss.insert([{ name: "mail", data: { to: "nobody" } }]);
+await boss.insert("mail", [{ data: { to: "nobody" } }]);
 const urgent = await boss.send("mail", { to: "Zoë" }, { priority: 5 });
 
 assert.deepEqual((await boss.fetch("mail")).map((job) => job.id), [urgent]);
@@ -25,11 +25,11 @@ assert.deepEqual(letter.data, { to: "nobody" });
 await boss.createQueue("refresh", { policy: "short" });
 assert.ok(await boss.send("refresh"));
 assert.equal(await boss.send("refresh"), null);
-await boss.purgeQueue("refresh");
+await boss.deleteQueuedJobs("refresh");
 await boss.deleteQueue("refresh");
 
 await boss.schedule("mail", "0 3 29 2 *");
 assert.equal((await boss.getSchedules()).length, 1);
-await boss.maintain();
-assert.equal((await boss.countStates()).queues.mail.failed, 1);
+await boss.supervise();
+assert.equal((await boss.getQueue("mail")).totalCount, 2);
 await boss.stop();
