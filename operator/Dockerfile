@@ -1,7 +1,7 @@
 # From the root of the repository, after the server's image: docker build -t orrery-operator:0.1.1 operator
 ARG SERVER_IMAGE=orrery:0.1.1
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY Cargo.toml Cargo.lock ./
 COPY src src

@@ -10,7 +10,7 @@ defaults:
   run:
     shell: bash
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   MACOSX_DEPLOYMENT_TARGET: "11.0"
 jobs:
   native:
@@ -32,7 +32,7 @@ jobs:
       # The programs include text files, which must be the same everywhere.
       - run: git config --global core.autocrlf false
       - uses: actions/checkout@v4
-      - uses: dtolnay/rust-toolchain@1.95.0
+      - uses: dtolnay/rust-toolchain@1.100.1
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
@@ -41,7 +41,7 @@ jobs:
       - uses: PyO3/maturin-action@v1
         with:
           target: ${{ matrix.target }}
-          rust-toolchain: 1.95.0
+          rust-toolchain: 1.100.1
           manylinux: "2_28"
           # Built in the wheel's container, the shell and the C library also need no newer glibc than 2.28.
           before-script-linux: ${{ env.BUILD }}

@@ -9,7 +9,7 @@
 use crate::Choice;
 use crate::measure::{Cost, Keys, OURS_ONLY, median, per_unit, written_bytes};
 use orrerydb::{Connection, Database, Durability, Options, Value};
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::Assign;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
@@ -27,11 +27,11 @@ enum Param<'a> {
 }
 
 impl rusqlite::ToSql for Param<'_> {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
-            Param::Int(number) => ValueRef::Integer(*number),
-            Param::Text(text) => ValueRef::Text(text.as_bytes()),
-        }))
+    fn to_sql(&self, parameter: Assign) -> rusqlite::Result<()> {
+        match self {
+            Param::Int(number) => number.to_sql(parameter),
+            Param::Text(text) => text.to_sql(parameter),
+        }
     }
 }
 

@@ -1,13 +1,11 @@
 #!/usr/bin/env bash
-# `arm.sh NATIVE TOOLCHAIN`: runs Orrery for aarch64 under QEMU, and type-checks it for macOS. `cargo xtask test --full arm` calls it.
+# `arm.sh NATIVE`: runs Orrery for aarch64 under QEMU, and type-checks it for macOS. `cargo xtask test --full arm` calls it.
 set -euo pipefail
 target=aarch64-unknown-linux-gnu runner=qemu-aarch64 suffix=
 # shellcheck source=ci/cross/common.sh
 . ci/cross/common.sh
 
-# conda-forge has this target only for Rust 1.94, in which these features are not yet stable.
-export RUSTC=$2/bin/rustc RUSTC_BOOTSTRAP=1
-export RUSTFLAGS="-Copt-level=0 -Zcrate-attr=feature(atomic_try_update,cfg_select,if_let_guard)"
+export RUSTFLAGS=-Copt-level=0
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc QEMU_LD_PREFIX=/usr/aarch64-linux-gnu TARGET_CFLAGS=-O0
 
 check_tests

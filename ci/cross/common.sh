@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # What `windows.sh` and `arm.sh` share. They set `target`, `runner` (the emulator's command) and `suffix` (that of programs).
-# Their first argument is the folder of the native programs.
+# Their argument is the folder of the native programs.
 : "${target:?}" "${runner:?}" "${suffix?}"
 native=$1
 programs=$CARGO_TARGET_DIR/$target/debug
 export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
 
 cross_cargo() {
-    cargo "$1" --locked --ignore-rust-version --target "$target" --config "target.$target.runner='$runner'" "${@:2}"
+    cargo "$1" --locked --target "$target" --config "target.$target.runner='$runner'" "${@:2}"
 }
 
 check_tests() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `windows.sh NATIVE SYSROOT`: runs Orrery for Windows under Wine. `cargo xtask test --full windows` calls it.
+# `windows.sh NATIVE`: runs Orrery for Windows under Wine. `cargo xtask test --full windows` calls it.
 set -euo pipefail
 target=x86_64-pc-windows-msvc runner=wine suffix=.exe
 # shellcheck source=ci/cross/common.sh
@@ -19,7 +19,7 @@ ln -sf "$mingw/libucrtbase.a" "$support/legacy_stdio_definitions.lib"
 $TARGET_CC -c ci/cross/runtime.c -o "$support/runtime.o"
 $TARGET_CC -shared ci/cross/bcryptprimitives.c -o "$support/bcryptprimitives.dll" -ladvapi32
 
-export RUSTFLAGS="--sysroot=$2 -Copt-level=0 -Clinker-flavor=lld-link -L$support"
+export RUSTFLAGS="-Copt-level=0 -Clinker-flavor=lld-link -L$support"
 RUSTFLAGS+=" -Clinker=$(rustc --print target-libdir)/../bin/rust-lld"
 for argument in -lldmingw "$support/runtime.o" "$mingw"/{crt2.o,libmingw32.a,libmingwex.a} "$($TARGET_CC -print-libgcc-file-name)" \
     '/alternatename:??_7type_info@@6B@=type_info_vtable' /alternatename:__image_base__=__ImageBase; do

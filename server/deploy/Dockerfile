@@ -1,5 +1,5 @@
 # From the root of the repository: docker build -f server/deploy/Dockerfile -t orrery:0.1.1 .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # The repository asks for the toolchain `stable`, which would replace the one of this image.

@@ -47,7 +47,7 @@ async fn append(cx: Cx, from: u64, bug: Bug, acked: Arc<Mutex<Vec<u64>>>) -> Res
 
 async fn recover(cx: Cx, bug: Bug, found: Arc<Mutex<Vec<u64>>>) {
     let bytes = cx.read(LOG, 0, 1 << 20).await.expect("no read fails here");
-    for (index, record) in bytes.chunks_exact(RECORD_BYTES as usize).enumerate() {
+    for (index, record) in bytes.as_chunks::<{ RECORD_BYTES as usize }>().0.iter().enumerate() {
         let word = |at: usize| u64::from_le_bytes(record[at..at + 8].try_into().expect("eight bytes"));
         let sum = u32::from_le_bytes(record[1020..].try_into().expect("four bytes"));
         if (bug != Bug::NoChecksum && sum != checksum(&record[..1020])) || word(0) != index as u64 {

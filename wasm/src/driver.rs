@@ -61,8 +61,8 @@ fn on_disk(disk: u32, op: DiskOp) -> DiskResult {
     Ok(match op {
         DiskOp::List => {
             let files = host::disk_list(disk);
-            let file = |it: &[f64]| (listed(it[0], it[1]), it[2] as u64);
-            let mut files: Vec<_> = files.chunks_exact(3).map(file).collect();
+            let file = |&[kind, number, bytes]: &[f64; 3]| (listed(kind, number), bytes as u64);
+            let mut files: Vec<_> = files.as_chunks().0.iter().map(file).collect();
             files.sort();
             DiskReply::Files(files)
         }

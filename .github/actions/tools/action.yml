@@ -3,12 +3,12 @@ description: What `cargo xtask test` expects of a machine besides Debian and Pyt
 runs:
   using: composite
   steps:
-    - uses: dtolnay/rust-toolchain@1.95.0
+    - uses: dtolnay/rust-toolchain@1.100.1
       with:
         components: clippy, rustfmt, llvm-tools
         targets: wasm32-unknown-unknown
     # The variable outranks rust-toolchain.toml, so a new release of Rust brings no new lints.
-    - run: echo RUSTUP_TOOLCHAIN=1.95.0 >>"$GITHUB_ENV"
+    - run: echo RUSTUP_TOOLCHAIN=1.100.1 >>"$GITHUB_ENV"
       shell: bash
     # The checkout belongs to the runner's user, and the container runs as root.
     - run: git config --global --add safe.directory '*'
@@ -18,7 +18,7 @@ runs:
         tool: cargo-nextest
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -3,13 +3,13 @@
 use super::redb::{number_of, updated_value_of, value_of};
 use heed::byteorder::BE;
 use heed::types::{Bytes, U64};
-use heed::{Database, Env, EnvOpenOptions};
+use heed::{CommitOrAbort, Database, Env, EnvOpenOptions};
 use std::path::Path;
 
 /// An environment with one database.
 pub struct Lmdb {
     env: Env,
-    db: Database<U64<BE>, Bytes>,
+    db: Database<'static, U64<BE>, Bytes>,
 }
 
 impl Lmdb {
@@ -20,12 +20,14 @@ impl Lmdb {
         // SAFETY: the folder is this benchmark's own; nobody else changes the file under the map.
         let env = unsafe { EnvOpenOptions::new().map_size(2 << 30).max_readers(64).open(path) }
             .expect("lmdb opens");
-        let mut write = env.write_txn().expect("begin");
-        let db = env.create_database(&mut write, None).expect("database");
-        for &id in ids {
-            db.put(&mut write, &(id as u64), value_of(id).as_slice()).expect("put");
-        }
-        write.commit().expect("commit");
+        let loaded = env.create_databases_and_commit(env.write_txn().expect("begin"), |opener, write| {
+            let db = opener.create_database::<U64<BE>, Bytes>(write, None)?;
+            for &id in ids {
+                db.put(write, &(id as u64), value_of(id).as_slice())?;
+            }
+            heed::Result::Ok(CommitOrAbort::<_, ()>::Commit(db))
+        });
+        let db = loaded.expect("load").unwrap_commit();
         Lmdb { env, db }
     }
 

@@ -8,7 +8,7 @@ use crate::wasm::package::copy;
 
 /// Whether Node and npm are here.
 pub fn is_installed() -> bool {
-    let node = "process.exit(Number(process.versions.node.split('.')[0]) >= 20 ? 0 : 1)";
+    let node = "process.exit(Number(process.versions.node.split('.')[0]) >= 26 ? 0 : 1)";
     program("node").args(["-e", node]).succeeds() && program("npm").args(["--version"]).succeeds()
 }
 

@@ -10,6 +10,16 @@ pub fn has_nextest() -> bool {
     cargo(&["nextest", "--version"]).succeeds()
 }
 
+/// Adds a target's standard library with rustup, unless the compiler has it. Otherwise says that it is missing.
+pub fn need_rust_target(target: &str) -> Result<Outcome, Failure> {
+    let libraries = program("rustc").args(["--print", "target-libdir", "--target", target]).output()?;
+    let is_installed = || Path::new(libraries.trim()).exists();
+    if is_installed() || program("rustup").args(["target", "add", target]).succeeds() && is_installed() {
+        return Ok(Outcome::Passed);
+    }
+    Ok(Outcome::Skipped(format!("needs `rustup target add {target}`")))
+}
+
 /// Installs Debian packages if this is root on Debian; otherwise says that they are missing.
 pub fn install_debian(packages: &[&str]) -> Result<Outcome, Failure> {
     let wanted = packages.join(" ");

@@ -35,3 +35,6 @@ pub use ids::{PageNo, PagePtr, TreeId, TxnId};
 pub use sim_hooks::SimHooks;
 pub use task::{BoxFuture, Cx};
 pub use time::Timestamp;
+
+// This crate has no code, and only fixes the features of dependencies.
+use orrery_features as _;

@@ -1,5 +1,8 @@
 //! ICU4X's sort keys. It is a crate of its own so that the npm package can load its tables apart, and still make the same keys.
 
+// This crate has no code, and only fixes the features of dependencies.
+use orrery_features as _;
+
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, Strength};
 
 /// What makes the key of a text, for a BCP 47 language tag. `None` if the tag is malformed, or has an option that is not supported.

@@ -314,8 +314,8 @@ fn write_strings(into: &mut AlignedBuf, offsets: &[i32], data: &[u8]) {
     let (first, last) = (offsets[0], offsets[offsets.len() - 1]);
     let start = into.len();
     into.resize(start + 4 * (offsets.len() - 1));
-    for (slot, pair) in into[start..].chunks_exact_mut(4).zip(offsets.windows(2)) {
-        slot.copy_from_slice(&(pair[1] - pair[0]).to_le_bytes());
+    for (slot, pair) in into[start..].as_chunks_mut::<4>().0.iter_mut().zip(offsets.windows(2)) {
+        *slot = (pair[1] - pair[0]).to_le_bytes();
     }
     into.extend_from_slice(&(last - first).to_le_bytes());
     into.extend_from_slice(&data[first as usize..last as usize]);
@@ -394,8 +394,8 @@ fn read_strings(bytes: &mut &[u8], row_count: usize) -> Result<(OffsetBuffer<i32
     let mut ends = Vec::with_capacity(row_count + 1);
     let mut end = 0i32;
     ends.push(end);
-    for length in take(bytes, 4 * row_count)?.chunks_exact(4) {
-        let length = i32::from_le_bytes(length.try_into().expect("four bytes"));
+    for length in take(bytes, 4 * row_count)?.as_chunks::<4>().0 {
+        let length = i32::from_le_bytes(*length);
         end = end.checked_add(length).filter(|_| length >= 0).ok_or_else(damaged)?;
         ends.push(end);
     }

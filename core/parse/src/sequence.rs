@@ -64,39 +64,38 @@ impl Parser<'_> {
     /// One option, if one is next.
     pub(super) fn sequence_option(&mut self, options: &mut SequenceOptions) -> Result<bool> {
         let at = self.at()?;
-        let again;
-        if self.accept("as")? {
-            again = options.ty.replace((self.type_name()?, at)).is_some();
+        let again = if self.accept("as")? {
+            options.ty.replace((self.type_name()?, at)).is_some()
         } else if self.accept("increment")? {
             self.accept("by")?;
-            again = options.increment.replace(self.integer()?).is_some();
+            options.increment.replace(self.integer()?).is_some()
         } else if self.accept("minvalue")? {
-            again = options.min.replace(Some(self.integer()?)).is_some();
+            options.min.replace(Some(self.integer()?)).is_some()
         } else if self.accept("maxvalue")? {
-            again = options.max.replace(Some(self.integer()?)).is_some();
+            options.max.replace(Some(self.integer()?)).is_some()
         } else if self.accept("cache")? {
-            again = options.cache.replace(self.integer()?).is_some();
+            options.cache.replace(self.integer()?).is_some()
         } else if self.accept("logged")? || self.accept("unlogged")? {
             // Every sequence is logged.
-            again = false;
+            false
         } else if self.accept("cycle")? {
-            again = options.cycle.replace(true).is_some();
+            options.cycle.replace(true).is_some()
         } else if self.accept("no")? {
-            again = self.no_option(options)?;
+            self.no_option(options)?
         } else if self.accept("start")? {
             self.accept("with")?;
-            again = options.start.replace(self.integer()?).is_some();
+            options.start.replace(self.integer()?).is_some()
         } else if self.accept("restart")? {
             let with = self.accept("with")?;
             let value = if with || self.at_integer()? { Some(self.integer()?) } else { None };
-            again = options.restart.replace(value).is_some();
+            options.restart.replace(value).is_some()
         } else if self.accept_all(&["owned", "by"])? {
-            again = options.owner.replace(self.sequence_owner()?).is_some();
+            options.owner.replace(self.sequence_owner()?).is_some()
         } else if self.accept_all(&["sequence", "name"])? {
-            again = options.name.replace(self.table_name()?).is_some();
+            options.name.replace(self.table_name()?).is_some()
         } else {
             return Ok(false);
-        }
+        };
         if again {
             return Err(Error::new(SqlState::SYNTAX_ERROR, "conflicting or redundant options").at(at));
         }

@@ -35,7 +35,7 @@ impl Pacing {
         let delay = self.checkpoint_micros.load(Relaxed).saturating_mul(bytes) / free_bytes.max(1);
         let after = |earlier: Micros| earlier.max(now).saturating_add(delay).min(now + DELAY_MAX);
         let (Ok(earlier) | Err(earlier)) =
-            self.resume_at.fetch_update(Relaxed, Relaxed, |earlier| Some(after(earlier)));
+            self.resume_at.try_update(Relaxed, Relaxed, |earlier| Some(after(earlier)));
         after(earlier)
     }
 }

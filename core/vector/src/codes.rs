@@ -24,9 +24,10 @@ impl Codebook {
 
     /// All words of the first eight dimensions, then those of the next.
     pub fn new(words: &[f32]) -> Self {
-        let parts = words.chunks_exact(Self::WORD_COUNT * Self::WORD_DIMENSIONS);
+        let (parts, _) = words.as_chunks::<{ Self::WORD_COUNT * Self::WORD_DIMENSIONS }>();
         Codebook(
             parts
+                .iter()
                 .map(|it| Centroids::new(Matrix { dimensions: Self::WORD_DIMENSIONS, values: it.to_vec() }))
                 .collect(),
         )
@@ -74,7 +75,8 @@ impl Quantizer {
             return direction;
         };
         normalize(&mut direction);
-        for (part, words) in direction.chunks_exact_mut(Codebook::WORD_DIMENSIONS).zip(parts) {
+        let (pieces, _) = direction.as_chunks_mut::<{ Codebook::WORD_DIMENSIONS }>();
+        for (part, words) in pieces.iter_mut().zip(parts) {
             let word = words.assign(part, None)[0];
             code.push(word as u8);
             part.copy_from_slice(words.matrix().row(word));
@@ -83,9 +85,9 @@ impl Quantizer {
     }
 
     pub fn estimator(&self, query: Vec<f32>) -> Estimator {
-        let parts =
-            self.codebook.iter().flat_map(|it| &it.0).zip(query.chunks_exact(Codebook::WORD_DIMENSIONS));
-        let table = |(words, part): (&Centroids, &[f32])| {
+        let (pieces, _) = query.as_chunks::<{ Codebook::WORD_DIMENSIONS }>();
+        let parts = self.codebook.iter().flat_map(|it| &it.0).zip(pieces);
+        let table = |(words, part): (&Centroids, &[f32; Codebook::WORD_DIMENSIONS])| {
             std::array::from_fn(|word| words.matrix().row(word).iter().zip(part).map(|(a, b)| a * b).sum())
         };
         Estimator {

@@ -228,7 +228,7 @@ impl Inference {
 
     /// What is to be said of codes and versions in a column that has nothing but numbers.
     pub fn code_note(&self, column: usize) -> Option<String> {
-        let codes = Some(&self.codes[column]).filter(|_| self.types[column] != Some(ColumnType::Text))?;
+        let codes = (self.types[column] != Some(ColumnType::Text)).then_some(&self.codes[column])?;
         match codes.why_text() {
             Some(why) => Some(format!("is text because {why} (--type says another type)")),
             None => codes.doubtful().map(|value| {

@@ -47,7 +47,7 @@ pub struct Layout {
     pub notes: Vec<String>,
 }
 
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Records that are looked at.
 const RECORD_COUNT_MAX: usize = 200;
 /// Records that may are above the names.
@@ -269,8 +269,8 @@ fn dialect_of(sample: &[u8], is_whole: bool, delimiter: u8, line_end: u8, told: 
     if told.quote.is_some() || told.escape.is_some() || !sample.contains(&b'"') || reads(&usual) {
         return usual;
     }
-    let escaped = Some(Dialect { escape: Some(b'\\'), ..usual })
-        .filter(|_| sample.windows(2).any(|pair| pair == b"\\\""));
+    let escaped =
+        sample.windows(2).any(|pair| pair == b"\\\"").then_some(Dialect { escape: Some(b'\\'), ..usual });
     let is_regular = |dialect: &Dialect| usual_width(&records(sample, is_whole, *dialect)).1 == 1000;
     let plain = Some(Dialect { quote: None, ..usual }).filter(|plain| doubts_quotes && is_regular(plain));
     escaped.into_iter().chain(plain).find(reads).unwrap_or(usual)

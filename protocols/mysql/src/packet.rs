@@ -88,8 +88,8 @@ impl Output {
         self.bytes[start..][..HEADER_BYTES].copy_from_slice(&header);
         if length >= FRAME_BYTES_MAX {
             let rest = self.bytes.split_off(start + HEADER_BYTES + FRAME_BYTES_MAX);
-            let frames = rest.chunks_exact(FRAME_BYTES_MAX);
-            for frame in frames.clone().chain([frames.remainder()]) {
+            let (frames, remainder) = rest.as_chunks::<FRAME_BYTES_MAX>();
+            for frame in frames.iter().map(|frame| frame.as_slice()).chain([remainder]) {
                 let header = self.header(frame.len());
                 self.bytes.extend(header);
                 self.bytes.extend_from_slice(frame);

@@ -102,7 +102,7 @@ impl Roles {
     /// Errors: 54000.
     fn new_key(&self) -> Result<u32> {
         let next = |key| (key < RoleList::KEYS.end).then_some(key + 1);
-        let key = self.next_key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let key = self.next_key.try_update(Ordering::Relaxed, Ordering::Relaxed, next);
         key.map_err(|_| {
             Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "no id for a role or a database is left")
         })

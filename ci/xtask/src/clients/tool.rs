@@ -30,7 +30,7 @@ impl Tool {
                 Outcome::Skipped(why) => Err(Failure::new(why)),
             },
             Tool::Pip(requirements) => python::pip(python, &["-r", requirements]).map(|_| tests),
-            Tool::Npm { .. } if !npm::is_installed() => Err(Failure::new("needs Node 20 or newer, with npm")),
+            Tool::Npm { .. } if !npm::is_installed() => Err(Failure::new("needs Node 26 or newer, with npm")),
             Tool::Npm { folder, name } => {
                 Ok(tests.env("NODE_MODULES", npm::install(folder, name)?.join("node_modules")))
             }

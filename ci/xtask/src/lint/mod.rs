@@ -44,7 +44,7 @@ fn check_javascript(tree: &Tree) -> Result<Outcome, Failure> {
     let linted = Check::Eslint.files(tree)?;
     let typed = Check::Tsc.files(tree)?;
     if !npm::is_installed() {
-        return Err(Failure::new("ESLint and tsc need Node 20 with npm"));
+        return Err(Failure::new("ESLint and tsc need Node 26 with npm"));
     }
     let eslint = program("node").args([install_node_modules()?.join("eslint/bin/eslint.js")]);
     // ESLint only warns of a file that no part of its configuration matches.

@@ -5,7 +5,6 @@
 use super::suite::TARGETS;
 use crate::command::{Failure, Outcome, Program, cargo, program, repository_root, target_folder};
 use crate::tidy::Tree;
-use crate::tools;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -67,19 +66,13 @@ fn measure(folder: &Path) -> Result<Vec<String>, Failure> {
 fn llvm_tools() -> Result<Result<PathBuf, String>, Failure> {
     let libraries = program("rustc").args(["--print", "target-libdir"]).output()?;
     let own = Path::new(libraries.trim()).with_file_name("bin");
-    if own.join("llvm-cov").exists() {
+    let is_installed = || own.join("llvm-cov").exists();
+    if is_installed()
+        || program("rustup").args(["component", "add", "llvm-tools"]).succeeds() && is_installed()
+    {
         return Ok(Ok(own));
     }
-    let about = program("rustc").args(["-vV"]).output()?;
-    let version = about.lines().find_map(|line| line.strip_prefix("LLVM version: ")?.split('.').next());
-    let package = format!("llvm-{}", version.ok_or_else(|| Failure::new("rustc -vV names no LLVM"))?);
-    let debian = Path::new("/usr/lib").join(&package).join("bin");
-    if !debian.join("llvm-cov").exists()
-        && let Outcome::Skipped(why) = tools::install_debian(&[&package])?
-    {
-        return Ok(Err(format!("needs `rustup component add llvm-tools`, or {why}")));
-    }
-    Ok(Ok(debian))
+    Ok(Err("needs `rustup component add llvm-tools`".into()))
 }
 
 #[derive(Debug, Default, PartialEq)]

@@ -1,8 +1,5 @@
 //! `cargo xtask wasm`: builds the core for `wasm32-unknown-unknown`, fails if the module imports anything (L1) and
 //! prints its size. Then the npm package (`package.rs`).
-//!
-//! The target's std comes from rustup where that works. Where it cannot be fetched, root on Debian builds it once from
-//! Debian's own pair of compiler and std source (the two must be of one version), for this target only.
 
 mod imports;
 pub mod package;
@@ -12,22 +9,11 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::command::{Failure, Outcome, Program, cargo, program};
+use crate::command::{Failure, Outcome, cargo};
 use crate::tools;
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const CLUSTER_PAGE: &str = "orrery-cluster-page";
-const DEBIAN_RUSTC: &str = "/usr/bin/rustc";
-const DEBIAN_PACKAGES: &[&str] = &["rustc-web", "rust-web-src", "lld-22"];
-const DEBIAN_LINKER: &str = "wasm-ld-22";
-
-/// Which compiler can build for the target.
-enum Toolchain {
-    /// The one that builds everything else.
-    Ours,
-    /// Debian's, for this target only.
-    Debian,
-}
 
 /// How the modules are built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,26 +35,24 @@ pub fn run_quickly() -> Result<Outcome, Failure> {
 }
 
 fn look(build: Build) -> Result<Outcome, Failure> {
-    match find_toolchain()? {
-        Ok(toolchain) => {
-            check(&compile(&toolchain, build, "orrery-wasm-probe")?.join("orrery_wasm_probe.wasm"))
-        }
-        Err(missing) => Ok(Outcome::Skipped(missing)),
+    if let skipped @ Outcome::Skipped(_) = need_target()? {
+        return Ok(skipped);
     }
+    check(&compile(build, "orrery-wasm-probe")?.join("orrery_wasm_probe.wasm"))
 }
 
 /// Builds the module of the page `wasm/cluster`; or says what is missing here.
 pub fn cluster_module(build: Build) -> Result<Result<PathBuf, String>, Failure> {
-    match find_toolchain()? {
-        Ok(toolchain) => Ok(Ok(compile(&toolchain, build, CLUSTER_PAGE)?.join("orrery_cluster_page.wasm"))),
-        Err(missing) => Ok(Err(missing)),
+    if let Outcome::Skipped(missing) = need_target()? {
+        return Ok(Err(missing));
     }
+    Ok(Ok(compile(build, CLUSTER_PAGE)?.join("orrery_cluster_page.wasm")))
 }
 
-/// Looks at what depends on the target, where the compiler that has the lints can build for it.
+/// Lints the code that depends on the target.
 pub fn clippy() -> Result<Outcome, Failure> {
-    if !has_std("rustc") {
-        return Ok(Outcome::Skipped(format!("needs `rustup target add {TARGET}`")));
+    if let skipped @ Outcome::Skipped(_) = need_target()? {
+        return Ok(skipped);
     }
     let crates = ["-p", "orrery-wasm", "-p", "orrerydb", "-p", "orrery-drivers", "--target", TARGET];
     let clippy = cargo(&["clippy", "--locked"]).args(crates).args(["--", "-D", "warnings"]);
@@ -76,7 +60,7 @@ pub fn clippy() -> Result<Outcome, Failure> {
 }
 
 /// Builds the module of a package; the folder it is in.
-fn compile(toolchain: &Toolchain, build: Build, package: &str) -> Result<PathBuf, Failure> {
+fn compile(build: Build, package: &str) -> Result<PathBuf, Failure> {
     // The tests want all modules, which share the core.
     let (profile, folder, packages) = match build {
         Build::Shipped => {
@@ -94,14 +78,11 @@ fn compile(toolchain: &Toolchain, build: Build, package: &str) -> Result<PathBuf
         }
     };
     let target_dir = target_dir();
-    let cargo = cargo(&["build", "--locked", "--profile", profile, "--target", TARGET])
+    cargo(&["build", "--locked", "--profile", profile, "--target", TARGET])
         .args(packages)
         .env("CARGO_TARGET_DIR", &target_dir)
-        .env("CARGO_ENCODED_RUSTFLAGS", remaps().join("\u{1f}"));
-    match toolchain {
-        Toolchain::Ours => cargo.run()?,
-        Toolchain::Debian => debian_pair(cargo).run()?,
-    };
+        .env("CARGO_ENCODED_RUSTFLAGS", remaps().join("\u{1f}"))
+        .run()?;
     Ok(target_dir.join(TARGET).join(folder))
 }
 
@@ -142,77 +123,11 @@ fn gzip_bytes(module: &[u8]) -> Result<usize, Failure> {
     packed.map(|packed| packed.len()).map_err(|e| Failure::new(format!("gzip: {e}")))
 }
 
-/// Apart from the native one: two compilers in one folder would rebuild each other's work.
+/// Apart from the native one, so that neither build waits for the other's lock.
 fn target_dir() -> PathBuf {
     crate::command::target_folder().join("wasm")
 }
 
-/// The compiler to use, or what is missing.
-fn find_toolchain() -> Result<Result<Toolchain, String>, Failure> {
-    if has_std("rustc") || (program("rustup").args(["target", "add", TARGET]).succeeds() && has_std("rustc"))
-    {
-        return Ok(Ok(Toolchain::Ours));
-    }
-    let is_installed =
-        Path::new(DEBIAN_RUSTC).exists() && program(DEBIAN_LINKER).args(["--version"]).succeeds();
-    if !is_installed && let Outcome::Skipped(why) = tools::install_debian(DEBIAN_PACKAGES)? {
-        return Ok(Err(format!("needs `rustup target add {TARGET}`; without it {why}")));
-    }
-    if !has_std(DEBIAN_RUSTC) {
-        build_debian_std()?;
-    }
-    Ok(Ok(Toolchain::Debian))
-}
-
-/// Whether this compiler has the target's core library.
-fn has_std(rustc: &str) -> bool {
-    let Ok(folder) = std_folder(rustc) else { return false };
-    let Ok(entries) = fs::read_dir(folder) else { return false };
-    entries.flatten().any(|entry| entry.file_name().to_string_lossy().starts_with("libcore-"))
-}
-
-fn std_folder(rustc: &str) -> Result<PathBuf, Failure> {
-    let folder = program(rustc).args(["--print", "target-libdir", "--target", TARGET]).output()?;
-    Ok(PathBuf::from(folder.trim()))
-}
-
-/// The environment that makes cargo use Debian's compiler and linker for the target.
-fn debian_pair(build: Program) -> Program {
-    build.env("RUSTC", DEBIAN_RUSTC).env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", DEBIAN_LINKER)
-}
-
-/// Builds std for the target from Debian's source and puts it where Debian's compiler looks. Once a machine, ~45 s.
-fn build_debian_std() -> Result<(), Failure> {
-    let version = program(DEBIAN_RUSTC).args(["-vV"]).output()?;
-    let version = version.lines().find_map(|line| line.strip_prefix("release: "));
-    let version = version.ok_or_else(|| Failure::new("rustc -vV says no release"))?;
-    let manifest = format!("/usr/src/rustc-{version}/library/sysroot/Cargo.toml");
-    let build_dir = target_dir().join("std");
-    let build =
-        cargo(&["build", "-q", "--locked", "--release", "--manifest-path", &manifest, "--target", TARGET])
-            .args(["--no-default-features", "--features", "panic-unwind"])
-            .env("RUSTC_BOOTSTRAP", "1")
-            .env("CARGO_TARGET_DIR", &build_dir)
-            .env("CARGO_PROFILE_RELEASE_PANIC", "unwind")
-            .env(
-                "CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS",
-                "-Zforce-unstable-if-unmarked -Cembed-bitcode=yes",
-            );
-    debian_pair(build).run()?;
-    let from = build_dir.join(TARGET).join("release/deps");
-    install_std(&from, &std_folder(DEBIAN_RUSTC)?).map_err(|e| Failure::new(format!("installing std: {e}")))
-}
-
-fn install_std(from: &Path, to: &Path) -> std::io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(to)? {
-        fs::remove_file(entry?.path())?;
-    }
-    for entry in fs::read_dir(from)? {
-        let path = entry?.path();
-        if let (Some(name), Some("rlib")) = (path.file_name(), path.extension().and_then(|e| e.to_str())) {
-            fs::copy(&path, to.join(name))?;
-        }
-    }
-    Ok(())
+fn need_target() -> Result<Outcome, Failure> {
+    tools::need_rust_target(TARGET)
 }

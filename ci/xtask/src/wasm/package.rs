@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Build, compile, find_toolchain};
+use super::{Build, compile, need_target};
 use crate::command::{Failure, Outcome, Program, cargo, program};
 use crate::npm;
 
@@ -32,14 +32,13 @@ pub fn install_into(folder: &str) -> Result<Outcome, Failure> {
 }
 
 fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
-    let toolchain = match find_toolchain()? {
-        Ok(toolchain) => toolchain,
-        Err(missing) => return Ok(Err(missing)),
-    };
-    if !npm::is_installed() {
-        return Ok(Err("the JavaScript package needs node (20 or newer) and npm".into()));
+    if let Outcome::Skipped(missing) = need_target()? {
+        return Ok(Err(missing));
     }
-    let module = compile(&toolchain, how, "orrery-wasm")?.join("orrerydb_wasm.wasm");
+    if !npm::is_installed() {
+        return Ok(Err("the JavaScript package needs Node 26 or newer and npm".into()));
+    }
+    let module = compile(how, "orrery-wasm")?.join("orrerydb_wasm.wasm");
     let name = if how == Build::Shipped { "npm" } else { "npm-tests" };
     let package = crate::bindings::folder(name)?.join("orrerydb");
     fs::create_dir_all(&package).map_err(|e| Failure::new(format!("{}: {e}", package.display())))?;
@@ -48,9 +47,9 @@ fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     for (from, to) in [("wasm/package.json", "package.json"), ("docs/clients/javascript.md", "README.md")] {
         copy(Path::new(from), &package.join(to))?;
     }
-    let simulator = compile(&toolchain, how, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
+    let simulator = compile(how, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
     copy(&simulator, &package.join(SIMULATOR))?;
-    let collation = compile(&toolchain, how, "orrery-wasm-collation")?.join("orrery_wasm_collation.wasm");
+    let collation = compile(how, "orrery-wasm-collation")?.join("orrery_wasm_collation.wasm");
     copy(&collation, &package.join("collation.wasm"))?;
 
     write(&package.join(REST), EMPTY_MODULE)?;

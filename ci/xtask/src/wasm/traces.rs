@@ -1,6 +1,6 @@
 //! The same seeds in the simulator's native build and in its WASM module: their traces must be the same (L2).
 
-use super::{Build, compile, find_toolchain};
+use super::{Build, compile, need_target};
 use crate::command::{Failure, Outcome, cargo, program, repository_root};
 
 /// Seeds that are compared: both workloads, and a crash or two in each.
@@ -11,11 +11,10 @@ pub fn run() -> Result<Outcome, Failure> {
     if !program("node").args(["--version"]).succeeds() {
         return Ok(Outcome::Skipped("needs Node".into()));
     }
-    let toolchain = match find_toolchain()? {
-        Ok(toolchain) => toolchain,
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
-    };
-    let module = compile(&toolchain, Build::Tests, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
+    if let Outcome::Skipped(missing) = need_target()? {
+        return Ok(Outcome::Skipped(missing));
+    }
+    let module = compile(Build::Tests, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
     let script = repository_root().join("sim/wasm/traces.mjs");
     let in_node = program("node").args([script]).args([module]).args([SEED_COUNT]).output()?;
     let native = ["run", "-q", "--locked", "--bin", "orrery-sim", "--", "--hashes", "--seeds", SEED_COUNT];

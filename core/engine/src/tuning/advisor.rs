@@ -285,7 +285,7 @@ impl Advisor<'_> {
                 .collect();
             priced.demands.push(plan.reasons.demands.clone());
         }
-        Ok(Some(priced).filter(|_| !examples.is_empty()))
+        Ok((!examples.is_empty()).then_some(priced))
     }
 
     fn candidates(&self) -> Vec<Tried> {

@@ -132,7 +132,7 @@ fn unusual(all: Vec<Entry>, now: Micros) -> ViewRows {
             _ if is_often && days.calls >= UNUSUAL_CALLS_FACTOR * days.usual_calls => "more often than usual",
             _ => return None,
         };
-        let times = [mean, Some(days.usual_micros).filter(|_| days.earlier_count > 0)].map(optional_time);
+        let times = [mean, (days.earlier_count > 0).then_some(days.usual_micros)].map(optional_time);
         Some((
             days.calls * mean.unwrap_or(1),
             [vec![text(reason), int(days.calls), int(days.usual_calls)], times.into()].concat(),

@@ -292,7 +292,7 @@ impl<'a> Referential<'a> {
             if before.iter().any(Datum::is_null) || !is_of_partition && same(&before, &after) {
                 continue;
             }
-            let new = Some(after).filter(|_| !is_of_partition);
+            let new = (!is_of_partition).then_some(after);
             self.queue.push_back(Event::Left { table: table.id.0, referrer, old: before, new });
         }
         Ok(())

@@ -224,5 +224,5 @@ fn key_of(table: &Table, columns: &[usize], values: &[Datum]) -> Result<Option<V
     for (value, &at) in values.iter().zip(columns) {
         encode::push_key(&mut key, value, table.columns[at].ty, false)?;
     }
-    Ok(Some(key).filter(|_| !values.iter().any(Datum::is_null)))
+    Ok((!values.iter().any(Datum::is_null)).then_some(key))
 }

@@ -116,7 +116,7 @@ impl ColumnScan {
             true => self.read_fitting(&source, &mut leaf, run, context)?,
             false => self.read_as_rows(block, run, context)?,
         };
-        self.leaf = Some(leaf).filter(|_| !is_short);
+        self.leaf = (!is_short).then_some(leaf);
         // About a batch should pass. Few columns fit the processor's cache in longer ones.
         let is_narrow = self.reads.iter().filter(|it| **it != Read::Never).count() <= 2;
         let fitting =

@@ -22,7 +22,7 @@ impl Graph {
 
     /// Whether conditions lead from each relation of the set to every other, inside of it.
     pub(super) fn is_connected(&self, set: usize) -> bool {
-        let mut reached = set & set.wrapping_neg();
+        let mut reached = set.isolate_lowest_one();
         loop {
             let next = self
                 .edges

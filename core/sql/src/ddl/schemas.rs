@@ -122,7 +122,7 @@ impl Change {
     /// Gives the empty schema `to` all that `from` has: its objects, owner, privileges and comment.
     fn move_schema(&mut self, from: u32, to: u32) -> Result<()> {
         let moved = |stored: &str| {
-            let own = Some(names::last(stored)).filter(|_| schema_id(stored) == Some(from))?;
+            let own = (schema_id(stored) == Some(from)).then(|| names::last(stored))?;
             Some(if to == PUBLIC_SCHEMA { own.to_owned() } else { names::stored_in(to, own) })
         };
         let old = self.catalog.clone();

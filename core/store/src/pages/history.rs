@@ -132,7 +132,8 @@ impl History {
         let damaged = || Error::corrupt("the history list has a row that is none");
         let mut history = History::default();
         for row in rows {
-            let numbers: Vec<u64> = row.value.chunks_exact(8).map(|it| page::u64_at(it, 0)).collect();
+            let numbers: Vec<u64> =
+                row.value.as_chunks::<8>().0.iter().map(|bytes| page::u64_at(bytes, 0)).collect();
             let tree = row.key.get(1..5).map(|it| TreeId(u32::from_be_bytes([it[0], it[1], it[2], it[3]])));
             match (row.key.first(), tree, &numbers[..]) {
                 (Some(0), None, &[since]) => history.since = Some(Timestamp(since)),

@@ -265,7 +265,7 @@ impl Replicator<'_> {
             cluster,
             log,
             machine: apply::Machine {
-                archived: Some(applied.clone()).filter(|_| options.is_archived),
+                archived: options.is_archived.then(|| applied.clone()),
                 applied,
                 ..Default::default()
             },

@@ -185,7 +185,7 @@ async fn counter(txn: &mut Txn<'_>, key: &Bytes) -> Step<Object> {
     Ok(txn
         .typed(key, Kind::String)
         .await?
-        .unwrap_or_else(|| Object { value: [b'0'].into(), ..Object::new(key, Kind::String) }))
+        .unwrap_or_else(|| Object { value: (*b"0").into(), ..Object::new(key, Kind::String) }))
 }
 
 async fn increment(txn: &mut Txn<'_>, mut args: Args<'_>, sign: i64) -> Answer {

@@ -166,7 +166,7 @@ impl<G: Gateway> Connection<'_, G> {
         let (now_ms, due) = (backend.now_ms(), &self.hub.sweep_at_ms);
         let claim = |at_ms| (at_ms <= now_ms).then_some(now_ms + SWEEP_MS_MAX);
         if now_ms < self.state.sweeps_from_ms
-            || due.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim).is_err()
+            || due.try_update(Ordering::Relaxed, Ordering::Relaxed, claim).is_err()
             || backend.served.session.is_on_follower()
         {
             return Ok(());

@@ -314,7 +314,7 @@ fn parameters(params: &[Param], has_types: bool) -> String {
 fn startup_settings(request: &Request) -> String {
     let packet = request.messages.as_ref().and_then(|Messages(bytes)| bytes.get(8..)).unwrap_or_default();
     let words = Vec::from_iter(packet.split(|byte| *byte == 0).map(String::from_utf8_lossy));
-    let pairs = words.chunks_exact(2).filter(|pair| !pair[0].is_empty());
+    let pairs = words.as_chunks::<2>().0.iter().filter(|pair| !pair[0].is_empty());
     let entries = Vec::from_iter(pairs.map(|pair| format!("{}: {}", literal(&pair[0]), literal(&pair[1]))));
     format!("{{{}}}", entries.join(", "))
 }

@@ -25,7 +25,7 @@ impl Repeats {
     pub(crate) fn add(&self, rows: u64) -> bool {
         let add =
             |it: u64| (rows < 1 << 17 && it < Self::CLOSED - Self::CALL).then(|| it + Self::CALL + rows);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
     }
 
     fn close_into(&self, event: &mut Event) {

@@ -179,7 +179,7 @@ impl Running<'_> {
         run::begin(self.state, self.cx, None, None);
         if let Some(block) = &mut self.state.explicit {
             (block.is_implicit, block.is_of_statement, block.start) = (true, true, self.scope.start);
-            block.txn = Some(self.scope.txn.clone()).filter(|_| !self.scope.is_time_travel);
+            block.txn = (!self.scope.is_time_travel).then(|| self.scope.txn.clone());
         }
     }
 

@@ -50,7 +50,7 @@ impl Search<'_> {
             body = syntax::union(!self.is_shortest, body, SetExpr::Query(Box::new(step)));
         }
         let key_count =
-            Some(key_count).filter(|_| self.is_shortest && matches!(body, SetExpr::SetOperation { .. }));
+            (self.is_shortest && matches!(body, SetExpr::SetOperation { .. })).then_some(key_count);
         let columns = first.iter().map(|it| syntax::name(&it.0)).collect();
         let recursion =
             CommonTable { recursive: true, key_count, columns, ..syntax::common_table(RECURSION, body) };

@@ -31,7 +31,7 @@ pub const OVERFLOW_MARK: u16 = u16::MAX;
 pub(super) fn date(page: &mut [u8], timestamp: Timestamp) {
     let (count, bytes) = (page::entry_count(page), timestamp.0.to_le_bytes());
     let slots_at = HEADER_BYTES + count * HEAD_BYTES;
-    for slot in page[slots_at..slots_at + count * SLOT_BYTES].chunks_exact_mut(SLOT_BYTES) {
+    for slot in page[slots_at..slots_at + count * SLOT_BYTES].as_chunks_mut::<SLOT_BYTES>().0 {
         slot[8..16].copy_from_slice(&bytes);
     }
 }
