@@ -37,4 +37,5 @@ pub use task::{BoxFuture, Cx};
 pub use time::Timestamp;
 
 // This crate has no code, and only fixes the features of dependencies.
+#[cfg(not(target_arch = "wasm32"))]
 use orrery_features as _;
