@@ -4,18 +4,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { postgraphile } from "postgraphile";
-import { makePgService } from "postgraphile/adaptors/pg";
-import { grafserv } from "postgraphile/grafserv/node";
-import { PostGraphileAmberPreset } from "postgraphile/presets/amber";
-import { makeV4Preset } from "postgraphile/presets/v4";
 
-const api = postgraphile({
-  extends: [PostGraphileAmberPreset, makeV4Preset({ ignoreRBAC: false, dynamicJson: true })],
-  pgServices: [makePgService({ poolConfig: { host: process.env.PGHOST }, schemas: ["public"] })],
-});
-const server = createServer();
-await api.createServ(grafserv).addTo(server);
-server.listen(0, "127.0.0.1");
+const handler = postgraphile({ host: process.env.PGHOST }, "public", { ignoreRBAC: false, dynamicJson: true, disableQueryLog: true });
+const server = createServer(handler).listen(0, "127.0.0.1");
 await once(server, "listening");
 
 async function gives(query, it) {
