@@ -40,11 +40,13 @@ impl Node {
         }
         for replica in self.replicas() {
             let place = format!("shard {}", replica.shard);
-            match replica.member() {
-                Some(member) => {
-                    findings.extend(self.check_store(replica.volume, member.store().clone(), place).await)
-                }
-                None => findings.push(Finding { place, message: "its replica is not open".to_owned() }),
+            let found = match replica.member_once_opened().await {
+                Some(member) => self.check_store(replica.volume, member.store().clone(), place).await,
+                None => vec![Finding { place, message: "its replica is not open".to_owned() }],
+            };
+            // A replica that has moved or was merged away is closed on purpose, perhaps during its check.
+            if !replica.is_stopping() {
+                findings.extend(found);
             }
         }
         findings

@@ -48,6 +48,8 @@ struct State {
     is_stopping: bool,
     has_stopped: bool,
     is_broken: bool,
+    /// An attempt to open or to run the store has failed.
+    has_failed: bool,
     /// The last attempt to open or to run the store has met a full disk.
     has_met_full_disk: bool,
     /// On the leader: for how long the group has had no work.
@@ -83,6 +85,11 @@ impl LocalReplica {
         self.state.notify(|state| state.is_stopping = true);
     }
 
+    /// Whether the replica has been told to stop, as when the map no longer has it.
+    pub fn is_stopping(&self) -> bool {
+        self.state.with(|state| state.is_stopping)
+    }
+
     pub fn has_stopped(&self) -> bool {
         self.state.with(|state| state.has_stopped)
     }
@@ -99,6 +106,14 @@ impl LocalReplica {
 
     pub fn member(&self) -> Option<Member> {
         self.state.with(|state| state.member.clone())
+    }
+
+    /// Like [`LocalReplica::member`], but waits for the first attempt to open the store.
+    pub async fn member_once_opened(&self) -> Option<Member> {
+        let outcome = |state: &mut State| {
+            (state.member.is_some() || state.has_failed || state.has_stopped).then(|| state.member.clone())
+        };
+        self.state.until(outcome).await
     }
 
     pub fn leader(&self) -> Option<Arc<Leader>> {
@@ -181,7 +196,7 @@ impl LocalReplica {
         if self.router.journal.has_lost_writes_of(self.volume) && founding != Founding::WithOwnRows {
             return self.state.with(|state| state.is_broken = true);
         }
-        while !self.state.with(|state| state.is_stopping) {
+        while !self.is_stopping() {
             let opened = self.open(cx, options, &peers, founding).await;
             if founding == Founding::Empty {
                 founding = Founding::No;
@@ -198,7 +213,8 @@ impl LocalReplica {
                 error.message(),
                 error.code()
             ));
-            self.state.with(|state| {
+            self.state.notify(|state| {
+                state.has_failed = true;
                 state.is_broken |= error.duty() == Duty::Corrupt;
                 state.has_met_full_disk = error.code() == SqlState::DISK_FULL;
             });
@@ -249,7 +265,7 @@ impl LocalReplica {
         let member = store.member()?;
         // Nobody reads a shard's followers, so they can learn of a commit with the next entries.
         member.announce_commits_lazily();
-        self.state.with(|state| {
+        self.state.notify(|state| {
             state.member = Some(member.clone());
             state.halted = None;
             state.has_met_full_disk = false;
