@@ -120,9 +120,11 @@ fn register_cluster(registry: &mut Registry, status: &ClusterStatus) {
     }
     registry.register("is_heard", "Whether a node answers the leader", heard);
     let lags = Labelled::<Gauge>::default();
-    for (number, (matched, _)) in status.members.iter().filter_map(|it| Some((it.number, it.progress?))) {
+    for (number, progress) in
+        status.members.iter().filter_map(|member| Some((member.number, member.progress?)))
+    {
         lags.get_or_create(&[("node", number.to_string())])
-            .set(status.commit_index.saturating_sub(matched) as i64);
+            .set(status.commit_index.saturating_sub(progress.match_index) as i64);
     }
     registry.register(
         "lag_entries",

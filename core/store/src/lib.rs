@@ -59,8 +59,8 @@ pub use options::{Durability, StoreOptions, StoreStats, TxnOptions};
 pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeShape};
 pub use range_tombstone::{DeletedRange, RangeTombstone};
 pub use replica::{
-    ADDRESS_BYTES_MAX, ClosedTime, Cluster, ClusterStatus, Envelope, MEMBER_COUNT_MAX, Member, MemberStatus,
-    NodeNumber, NodeOptions, Observer, Placement,
+    ADDRESS_BYTES_MAX, ClosedTime, Cluster, ClusterStatus, Envelope, MEMBER_COUNT_MAX, Member,
+    MemberProgress, MemberStatus, NodeNumber, NodeOptions, Observer, Placement,
 };
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use scrub::erasure::{DeleteLog, ERASURES_TREE, ErasedRows, Erasure};

@@ -114,8 +114,8 @@ impl From<ClusterStatus> for Status {
             zone: it.placement.zone,
             is_preferred: it.placement.is_preferred,
             is_non_voting: it.placement.is_non_voting,
-            lag_entries: it.progress.map(|it| commit_index.saturating_sub(it.0)),
-            flow: it.progress.map(|it| it.1.to_owned()),
+            lag_entries: it.progress.map(|progress| commit_index.saturating_sub(progress.match_index)),
+            flow: it.progress.map(|progress| progress.flow_name().to_owned()),
         };
         let members = members.into_iter().map(line).collect();
         Status {

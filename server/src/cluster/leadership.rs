@@ -199,8 +199,6 @@ impl ClusterNode {
 
 /// The voters that could lead at once.
 fn successors(status: &ClusterStatus) -> impl Iterator<Item = &MemberStatus> {
-    let is_near = |(matched, flow)| flow == "replicate" && matched + LAG_ENTRIES_MAX >= status.commit_index;
-    status.members.iter().filter(move |it| {
-        it.number != status.number && it.is_voter && it.is_fit && it.progress.is_some_and(is_near)
-    })
+    let others = status.members.iter().filter(|member| member.number != status.number);
+    others.filter(|member| status.can_take_over(member, LAG_ENTRIES_MAX))
 }

@@ -6,7 +6,7 @@ use super::staged::Phase;
 use super::{Leader, State};
 use crate::host::Volume;
 use crate::key::{Decision, TxnId};
-use crate::message::{Call, ShardResult};
+use crate::message::{Call, ShardResult, Stop};
 use crate::wait::unless;
 use orrery_base::{Cx, SqlState, probe};
 use orrery_store::{ClusterStatus, Member, MemberStatus, NodeNumber};
@@ -137,11 +137,7 @@ impl Leader {
         let staying = shard.staying();
         let voter =
             |node: NodeNumber| status.members.iter().find(|member| member.number == node && member.is_voter);
-        let can_lead = |member: &MemberStatus| {
-            let is_near =
-                |(matched, flow)| flow == "replicate" && matched + HAND_OVER_LAG_MAX >= status.commit_index;
-            member.is_fit && member.progress.is_some_and(is_near)
-        };
+        let can_lead = |member: &MemberStatus| status.can_take_over(member, HAND_OVER_LAG_MAX);
         // A leader whose replica is leaving takes any successor.
         let others = staying.iter().copied().filter(|_| !staying.contains(&status.number));
         let mut candidates =
@@ -170,7 +166,7 @@ impl Leader {
         let is_current = self.router.fetch_map(cx).await?;
         match self.due_job(&status).filter(|_| is_current) {
             Some(Job::HandOver(node)) => self.hand_over(cx, Some(node)).await,
-            Some(Job::Remove(node)) => Ok(self.member.remove(node).await?),
+            Some(Job::Remove(node)) => self.remove_member(node).await,
             Some(Job::DeleteForeignRows) => {
                 self.delete_foreign_rows(cx).await?;
                 // Until the checkpoint, the deleted rows count in the shard's size.
@@ -178,6 +174,19 @@ impl Leader {
                 self.store_descriptor(cx, Descriptor { has_foreign_rows: false, ..self.descriptor()? }).await
             }
             None => Ok(()),
+        }
+    }
+
+    async fn remove_member(&self, node: NodeNumber) -> ShardResult<()> {
+        let Err(error) = self.member.remove(node).await else { return Ok(()) };
+        // The job was chosen before the map was fetched. Meanwhile an earlier removal may have taken effect,
+        // or another replica may have come to lead, and neither is a failure.
+        if self.member.status().members.iter().all(|member| member.number != node) {
+            return Ok(());
+        }
+        match self.member.leading_term() == Some(self.term) {
+            true => Err(error.into()),
+            false => Err(Stop::Retry),
         }
     }
 

@@ -162,7 +162,7 @@ impl LocalReplica {
         let has_all = |member: &MemberStatus| {
             member.is_voter
                 && member.is_fit
-                && member.progress.is_some_and(|(matched, _)| matched == status.last_index)
+                && member.progress.is_some_and(|progress| progress.match_index == status.last_index)
         };
         let is_idle = self.leader().is_some_and(|leader| !leader.tick(self.volume, &status))
             && !status.is_repairing

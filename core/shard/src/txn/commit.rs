@@ -87,12 +87,12 @@ impl Coordinator {
         if self.published() < time { self.router.catch_up(cx).await.map(drop) } else { Ok(()) }
     }
 
-    /// On the metadata leader, returns a time from `least` on that new snapshots have reached.
-    async fn publish(&self, cx: &Cx, least: Timestamp) -> Result<Timestamp> {
+    /// On the metadata leader, returns a time from `min_time` on that new snapshots have reached.
+    async fn publish(&self, cx: &Cx, min_time: Timestamp) -> Result<Timestamp> {
         let member = self.router.metadata_member().ok_or_else(wrong_reply)?;
         let mut backoff = Backoff::for_metadata();
         loop {
-            match member.close_time(cx, least).await {
+            match member.close_time(cx, min_time).await {
                 // The leader hands over, and goes on leading if that fails.
                 Err(_) if member.is_leading() => backoff.pause(&self.router, cx).await?,
                 closed => return closed.map(|closed| closed.time),

@@ -52,7 +52,7 @@ pub use oracle::ClosedTime;
 pub use placement::Placement;
 pub(crate) use propose::not_leader;
 pub(crate) use rows::AllRows;
-pub use status::{ClusterStatus, MemberStatus};
+pub use status::{ClusterStatus, MemberProgress, MemberStatus};
 
 use crate::Store;
 use crate::commit::queue::Item;

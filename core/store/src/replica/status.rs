@@ -53,9 +53,38 @@ pub struct MemberStatus {
     pub is_fit: bool,
     /// The last commit that it has applied, as of up to half a second ago. Only the leader knows that of others.
     pub published: Option<Timestamp>,
-    /// Known only on the leader: the member's match index, and its replication mode (`probe`, `replicate` or
-    /// `snapshot`).
-    pub progress: Option<(u64, &'static str)>,
+    /// Only the leader knows how far a member's log has come.
+    pub progress: Option<MemberProgress>,
+}
+
+/// How far the leader has replicated its log to a member.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct MemberProgress {
+    /// The member's log is durable, and equal to the leader's, up to this index.
+    pub match_index: u64,
+    flow: Flow,
+}
+
+impl MemberProgress {
+    /// The replication mode as operators see it: `probe`, `replicate` or `snapshot`.
+    pub fn flow_name(self) -> &'static str {
+        match self.flow {
+            Flow::Probe => "probe",
+            Flow::Replicate => "replicate",
+            Flow::Snapshot(_) => "snapshot",
+        }
+    }
+}
+
+impl ClusterStatus {
+    /// Whether `member` is a healthy voter that lacks at most `lag_max` committed entries, so that it could
+    /// lead at once. Only the leader can tell; elsewhere this is false.
+    pub fn can_take_over(&self, member: &MemberStatus, lag_max: u64) -> bool {
+        let is_near = |progress: MemberProgress| {
+            progress.flow == Flow::Replicate && progress.match_index + lag_max >= self.commit_index
+        };
+        member.is_voter && member.is_fit && member.progress.is_some_and(is_near)
+    }
 }
 
 impl Member {
@@ -76,13 +105,9 @@ impl Member {
             is_fit: state.is_fit(id),
             published: state.published_by(id),
             is_voter: members.is_voter(id),
-            progress: node.peers().progress().get(&id).filter(|_| node.role() == Role::Leader).map(|it| {
-                match it.flow {
-                    Flow::Probe => (it.matched, "probe"),
-                    Flow::Replicate => (it.matched, "replicate"),
-                    Flow::Snapshot(_) => (it.matched, "snapshot"),
-                }
-            }),
+            progress: (node.peers().progress().get(&id))
+                .filter(|_| node.role() == Role::Leader)
+                .map(|progress| MemberProgress { match_index: progress.matched, flow: progress.flow }),
         };
         let mut listed: Vec<MemberStatus> = members.all().into_iter().map(member).collect();
         listed.sort_by_key(|it| (it.number, !it.is_voter));

@@ -2,7 +2,7 @@
 
 use crate::state::database::DatabaseState;
 use crate::statement::system_views::{ViewRows, int, opt, text};
-use orrery_store::MemberStatus;
+use orrery_store::{MemberProgress, MemberStatus};
 use orrery_types::datum::Datum;
 
 /// The rows of `orrery.cluster`: one per member, and none without a cluster. Only the leader knows the
@@ -16,7 +16,8 @@ pub(crate) fn rows(db: &DatabaseState) -> ViewRows {
             true => "follower",
             false => "learner",
         };
-        let has = member.progress.map(|it| it.0).or(is_this.then_some(status.durable_index));
+        let has =
+            member.progress.map(|progress| progress.match_index).or(is_this.then_some(status.durable_index));
         vec![
             Datum::Int4(member.number.into()),
             text(&member.address),
@@ -25,7 +26,7 @@ pub(crate) fn rows(db: &DatabaseState) -> ViewRows {
             int(status.term),
             has.map_or(Datum::Null, int),
             has.map_or(Datum::Null, |it| int(status.commit_index.saturating_sub(it))),
-            opt(member.progress.map(|it| it.1)),
+            opt(member.progress.map(MemberProgress::flow_name)),
             Datum::Bool(member.is_heard),
             opt(member.placement.zone.as_deref()),
             member.published.map_or(Datum::Null, |it| super::timestamp(it.micros())),
