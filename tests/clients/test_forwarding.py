@@ -127,6 +127,21 @@ def test_a_stable_routine_gets_the_number_that_the_transaction_keeps(client, bod
     client.execute("COMMIT")
 
 
+def test_a_number_beside_pg_is_in_recovery_is_the_one_that_is_kept(client):
+    assert client.execute("SELECT pg_is_in_recovery(), txid_current_if_assigned()", prepare=True).fetchone() == (True, None)
+    with client.transaction():
+        number = one(client, "SELECT txid_current(), pg_is_in_recovery()")
+        assert one(client, "INSERT INTO t (v) VALUES (txid_current()) RETURNING v::bigint") == number
+
+
+def test_a_pipeline_without_begin_keeps_its_number(client):
+    client.execute("CREATE OR REPLACE FUNCTION number() RETURNS bigint STABLE LANGUAGE plpgsql AS 'BEGIN RETURN txid_current(); END'")
+    with client.pipeline():
+        first = client.execute("SELECT number() AS in_a_pipeline")
+        stored = client.execute("INSERT INTO t (v) VALUES (txid_current()) RETURNING v::bigint")
+    assert first.fetchall() == stored.fetchall()
+
+
 def test_settings_and_roles_are_the_same_on_both_nodes(client):
     shown = "concat_ws(' ', current_user, current_setting('a.b'), current_setting('work_mem'), timestamptz '2020-01-02 12:00Z')"
     client.execute("CREATE ROLE guest; GRANT ALL ON t, t_id_seq TO guest")

@@ -365,8 +365,8 @@ impl<'a> Judge<'a> {
             placement.routines == RoutineUse::RunsStatements && self.kind != RunKind::Tentative
                 || placement.has_needed_leader.load(Ordering::Relaxed)
         });
-        // Monitoring asks for the number only if this node is no follower, so it must get this node's answer.
-        let needs_number = asks_for_number && !statement.any_expr(placement::asks_for_recovery);
+        let needs_number =
+            asks_for_number && !placement::of(&planned).is_some_and(|placement| placement.may_guard_number);
         let least = if may_write_in_routine || needs_number { Need::PrefersLeader } else { Need::Replica };
         statement.parts().into_iter().map(of_part).fold(least, Need::max)
     }

@@ -14,9 +14,12 @@ pub(crate) struct Placement {
     pub(crate) read_trees: Vec<TreeId>,
     pub(crate) table_locks: Vec<(TreeId, TableLock)>,
     pub(crate) routines: RoutineUse,
+    /// It calls both `pg_is_in_recovery` and a function for the transaction's number. Monitoring guards the
+    /// second with the first, so only running the statement shows whether it needs the leader's number.
+    pub(crate) may_guard_number: bool,
     /// It may leave checks for the transaction's end.
     pub(crate) defers_checks: bool,
-    /// One of its routines has needed the leader, so later runs go there at once.
+    /// One of its runs has needed the leader, so later runs go there at once.
     pub(crate) has_needed_leader: AtomicBool,
 }
 

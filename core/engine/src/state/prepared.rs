@@ -688,8 +688,9 @@ impl Prepared {
 
     /// Whether a statement that was judged as [`crate::RunKind::Tentative`] may have to start again.
     pub fn may_need_restart(&self) -> bool {
-        self.is_dml()
-            && self.with_placement(|placement| placement.routines != RoutineUse::None) != Some(false)
+        let shows_need_late =
+            |placement: &Placement| placement.routines != RoutineUse::None || placement.may_guard_number;
+        self.is_dml() && self.with_placement(shows_need_late) != Some(false)
     }
 
     /// Sends its later runs to the leader, until it is planned anew.

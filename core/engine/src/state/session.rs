@@ -153,6 +153,8 @@ pub(crate) struct SessionState {
     pub(crate) last_snapshot: Option<Timestamp>,
     /// The timestamp of the latest commit.
     pub(crate) last_commit: Option<Timestamp>,
+    /// The running statement can start again on the cluster's leader: see [`crate::Session::begin_tentative`].
+    pub(crate) is_tentative: bool,
 }
 
 impl SessionState {

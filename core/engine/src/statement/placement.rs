@@ -101,6 +101,8 @@ fn find(planned: &Planned, statement: &Statement) -> Placement {
         read_trees: read.iter().map(|table| table.tree).collect(),
         table_locks: bind::table_locks(&planned.bound),
         routines: triggers().map(|trigger| use_of(&trigger.callee)).fold(in_expressions, RoutineUse::max),
+        may_guard_number: statement.any_expr(asks_for_transaction_number)
+            && statement.any_expr(asks_for_recovery),
         defers_checks,
         has_needed_leader: AtomicBool::new(false),
     }
@@ -168,7 +170,7 @@ pub(crate) fn asks_for_transaction_number(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { function, .. } if function.name.starts_with("txid_") || function.name.starts_with("pg_current_xact_id"))
 }
 
-pub(crate) fn asks_for_recovery(expr: &Expr) -> bool {
+fn asks_for_recovery(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { function, .. } if function.name == "pg_is_in_recovery")
 }
 

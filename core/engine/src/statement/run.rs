@@ -27,6 +27,7 @@ use orrery_types::catalog::triggers::Timing;
 use orrery_exec::row::ExecutorChoice;
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 
+use orrery_expr::functions::Numbering;
 use orrery_parse::ast::{Level, Statement as Ast};
 use orrery_plan::{Change, Field, Plan, Statement};
 use orrery_sql::bind::{Bound, Control};
@@ -577,7 +578,15 @@ impl Running<'_> {
             self.state.numbered_txn.store(txn, Ordering::Relaxed);
         }
         let may_move = store.is_following()
-            && self.state.explicit.as_ref().is_some_and(|block| block.can_restart_on_leader());
+            && self.state.is_tentative
+            && self.state.explicit.as_ref().is_some_and(|block| block.moves_when_it_writes());
+        let numbering = if self.scope.txn.uses_leases() {
+            Numbering::OwedByLeader
+        } else if may_move {
+            Numbering::Provisional
+        } else {
+            Numbering::Final
+        };
         orrery_expr::functions::Running {
             trigger_depth: self.scope.calls.frame.as_ref().map_or(0, |it| it.trigger_depth),
             clock: Arc::new(self.cx.now().into()),
@@ -588,7 +597,7 @@ impl Running<'_> {
             regexes: self.state.regexes.clone(),
             sample_seed: Arc::default(),
             followed_until: store.is_following().then(|| store.published().micros()),
-            needs_leaders_number: self.scope.txn.uses_leases() || may_move,
+            numbering,
         }
     }
 

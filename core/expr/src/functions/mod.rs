@@ -95,7 +95,7 @@ use orrery_types::columns::ColumnBuilder;
 pub use randoms::EACH_ROW;
 pub use randoms::Randomness;
 pub use regex_cache::RecentRegexes;
-pub use running::{Running, asks_running};
+pub use running::{Numbering, Running, asks_running};
 pub use sequence::{
     Effect, SequencePool, SequenceRange, SessionSequences, asks_sequence, nextval, not_yet_defined,
     sequence_function,

@@ -30,8 +30,19 @@ pub struct Running {
     pub sample_seed: Arc<OnceLock<u64>>,
     /// On a cluster's node that does not lead: the time of the last commit that it has applied.
     pub followed_until: Option<u64>,
-    /// The transaction is on such a node, and writes there or may go on to write on the leader.
-    pub needs_leaders_number: bool,
+    pub numbering: Numbering,
+}
+
+/// Whether [`Running::txn`] may be shown. Each node numbers its transactions by itself, so only the leader's
+/// numbers may be stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Numbering {
+    /// The transaction keeps its number.
+    Final,
+    /// It has only read on a follower, and would get another number with its first write.
+    Provisional,
+    /// It has written on a follower, so it counts as having a number, which only the leader can give.
+    OwedByLeader,
 }
 
 type Eval = fn(&EvalContext<'_>, &[Value], usize) -> Result<Value>;
@@ -58,23 +69,24 @@ fn clock(context: &EvalContext<'_>) -> Result<i64> {
         .map_err(|_| orrery_types::civil::timestamp_out_of_range())
 }
 
-/// Each node numbers its transactions by itself, so only the leader's numbers may be stored.
-fn numbered<'a>(context: &EvalContext<'a>) -> Result<&'a Running> {
-    let running = running(context)?;
-    match running.needs_leaders_number {
-        true => Err(Error::needs_leader("it asks for the transaction's number")),
-        false => Ok(running),
-    }
+fn number_needs_leader() -> Error {
+    Error::needs_leader("it asks for the transaction's number")
 }
 
 fn txn_number(context: &EvalContext<'_>, _: &[Value], _: usize) -> Result<Value> {
-    let running = numbered(context)?;
+    let running = running(context)?;
+    if running.numbering != Numbering::Final {
+        return Err(number_needs_leader());
+    }
     running.numbered_txn.store(running.txn, Ordering::Relaxed);
     one(&Datum::Int8(running.txn as i64), SqlType::Int8)
 }
 
 fn known_txn_number(context: &EvalContext<'_>, _: &[Value], _: usize) -> Result<Value> {
-    let running = numbered(context)?;
+    let running = running(context)?;
+    if running.numbering == Numbering::OwedByLeader {
+        return Err(number_needs_leader());
+    }
     let is_known = running.numbered_txn.load(Ordering::Relaxed) == running.txn;
     one(&if is_known { Datum::Int8(running.txn as i64) } else { Datum::Null }, SqlType::Int8)
 }

@@ -22,9 +22,6 @@ use orrery_store::{Txn, TxnOptions};
 use orrery_types::catalog::Catalog;
 use std::sync::Arc;
 
-/// Where a statement began that may start again on the leader. No user can write this name.
-pub(crate) const TENTATIVE_SAVEPOINT: &str = "\0tentative";
-
 /// An open transaction block. The store's transaction begins with the first statement, which therefore takes
 /// the snapshot, as in PostgreSQL.
 pub(crate) struct TransactionBlock {
@@ -172,13 +169,9 @@ impl TransactionBlock {
         !(self.failed || self.has_savepoints() || has_snapshot)
     }
 
-    /// Whether the running statement could start again on the leader, where a later write would take the block anyway.
-    pub(crate) fn can_restart_on_leader(&self) -> bool {
-        let is_tentative = self.savepoints.last().is_some_and(|last| last.name == TENTATIVE_SAVEPOINT);
-        is_tentative
-            && !self.is_implicit
-            && !self.read_only
-            && self.level.isolation() == Isolation::ReadCommitted
+    /// Whether a later write would take the block from a follower to the leader.
+    pub(crate) fn moves_when_it_writes(&self) -> bool {
+        !self.read_only && self.level.isolation() == Isolation::ReadCommitted
     }
 
     /// Whether ROLLBACK TO could restore an earlier state.
