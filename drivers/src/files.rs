@@ -426,6 +426,7 @@ impl FileDisk {
     }
 
     fn list(&self) -> io::Result<Vec<(FileId, u64)>> {
+        self.refuse_if_deleted(&self.data.file)?;
         let mut files = vec![(FileId::Data, self.data.file.metadata()?.len())];
         for name in self.folder.list(&self.log_dir)? {
             if let Some(number) = log_number(&name.to_string_lossy()) {

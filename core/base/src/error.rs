@@ -260,6 +260,8 @@ pub enum Cause {
     NeedsLeader,
     /// The transaction has lost locks or writes in a failover, so it can only roll back.
     TransactionLost,
+    /// A file has something else where a database has its superblocks.
+    NotADatabase,
 }
 crate::stored!(enum Cause {
     0 = ChunksChanged {},
@@ -273,6 +275,7 @@ crate::stored!(enum Cause {
     8 = RowLeftPartition {},
     9 = NeedsLeader {},
     10 = TransactionLost {},
+    11 = NotADatabase {},
 });
 
 /// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.

@@ -1,12 +1,17 @@
 //! Checks the pages of all replicas, each on its own node. Those of the metadata group are among them.
 
 use super::Node;
-use crate::host::{METADATA, Volume};
+use super::replica::LocalReplica;
+use crate::host::{METADATA, TICKS_PER_SECOND, Volume};
 use crate::message::{Call, Finding};
 use crate::wait::Monitor;
+use orrery_base::disk::DiskOp;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_store::{CheckFinding, Store};
+use orrery_store::{CheckFinding, Member, Store};
 use std::sync::Arc;
+
+/// A check waits so long for the replicas that have not started.
+const START_TICKS: u64 = 10 * TICKS_PER_SECOND;
 
 impl Node {
     /// See [`orrery_store::sharded::Shards::check_replicas`].
@@ -32,24 +37,44 @@ impl Node {
         cx.check_cancel().map(|()| findings)
     }
 
-    /// Takes one replica at a time, so that the others keep the disk.
-    pub(super) async fn check_own_replicas(&self) -> Vec<Finding> {
+    /// Checks what the map puts on this node. It takes one replica at a time, so that the others keep the disk.
+    /// Errors: 57P03 if the node stops meanwhile.
+    pub(super) async fn check_own_replicas(&self, cx: &Cx) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         if let Some(metadata) = &self.router.metadata {
             findings = self.check_store(METADATA, metadata.clone(), "its file".to_owned()).await;
         }
-        for replica in self.replicas() {
-            let place = format!("shard {}", replica.shard);
-            let found = match replica.member_once_opened().await {
-                Some(member) => self.check_store(replica.volume, member.store().clone(), place).await,
-                None => vec![Finding { place, message: "its replica is not open".to_owned() }],
+        let start_deadline = self.router.ticks() + START_TICKS;
+        for shard in self.router.map().all() {
+            let Some(volume) = self.own_volume_in(shard) else { continue };
+            let running = || self.replica(shard.id).filter(|replica| replica.volume == volume);
+            let is_in_map = || {
+                self.router.map().shard(shard.id).and_then(|shard| self.own_volume_in(shard)) == Some(volume)
             };
+            // A replica starts a moment after the map has named it.
+            while running().is_none() && is_in_map() && self.router.ticks() < start_deadline {
+                self.router.sleep(cx, Member::TICK_MICROS).await?;
+            }
+            let found = self.check_replica(running(), format!("shard {}", shard.id)).await;
             // A replica that has moved or was merged away is closed on purpose, perhaps during its check.
-            if !replica.is_stopping() {
+            if is_in_map() {
                 findings.extend(found);
             }
         }
-        findings
+        self.router.check_running(cx).map(|()| findings)
+    }
+
+    async fn check_replica(&self, replica: Option<Arc<LocalReplica>>, place: String) -> Vec<Finding> {
+        let Some(replica) = replica else {
+            let message = "its replica has not started, and the node's log says why".to_owned();
+            return vec![Finding { place, message }];
+        };
+        match replica.member_once_opened().await {
+            Ok(member) => self.check_store(replica.volume, member.store().clone(), place).await,
+            Err(error) => {
+                vec![Finding { place, message: format!("its replica is not open: {}", error.message()) }]
+            }
+        }
     }
 
     async fn check_store(&self, volume: Volume, store: Arc<Store>, name: String) -> Vec<Finding> {
@@ -60,7 +85,12 @@ impl Node {
             let mut report = |CheckFinding { place, message }| {
                 found.push(Finding { place: format!("{name}, {place}"), message });
             };
-            if let Err(error) = store.check(&cx, &mut report).await {
+            // Open files can still be read after somebody has deleted them, but listing them fails.
+            let checked = match cx.disk(DiskOp::List).await {
+                Ok(_) => store.check(&cx, &mut report).await.map(drop),
+                Err(error) => Err(error.into()),
+            };
+            if let Err(error) = checked {
                 found.push(Finding { place: name, message: error.message().to_owned() });
             }
             outcome.notify(|outcome| *outcome = Some(found));

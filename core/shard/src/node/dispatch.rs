@@ -72,8 +72,8 @@ impl Node {
             }
             Call::Check {} => {
                 let node = self.clone();
-                self.serve_in_task(id, METADATA, None, |_| async move {
-                    Ok(node.check_own_replicas().await.into_reply())
+                self.serve_in_task(id, METADATA, None, |cx| async move {
+                    Ok(node.check_own_replicas(&cx).await?.into_reply())
                 });
             }
             Call::Oldest {} => {

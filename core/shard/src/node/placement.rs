@@ -93,14 +93,14 @@ impl Node {
         self.router.try_metadata(cx, ReportWithDisk { report, disk }).await
     }
 
-    /// Starts the replicas that the map puts here, and removes the others.
+    /// Starts the replicas that the map puts here, and removes the others. Errors: that of the first replica that
+    /// cannot be started. The others start all the same.
     fn follow(&self, map: &ShardMap) -> Result<()> {
         if self.followed_version.load(Ordering::Relaxed) == map.version || !self.router.journal.is_open() {
             return Ok(());
         }
         let Some(_changing) = self.changing_replicas.try_enter() else { return Ok(()) };
-        let volume_of =
-            |shard: &Shard| shard.replica_on(self.router.config.number).map(|replica| replica.volume);
+        let volume_of = |shard: &Shard| self.own_volume_in(shard);
         let is_wanted = |replica: &Arc<LocalReplica>| {
             map.shard(replica.shard).and_then(volume_of) == Some(replica.volume)
         };
@@ -119,16 +119,22 @@ impl Node {
                 }
             }
         }
+        let mut outcome = Ok(());
         for shard in map.all().filter(|shard| self.replica(shard.id).is_none()) {
             // The replica of a lost shard must have stopped before its volume founds the replacement.
             if let Some(volume) = volume_of(shard).filter(|volume| !open_volumes.contains(volume)) {
-                self.start_replica(map, shard, volume)?;
+                outcome = outcome.and(self.start_replica(map, shard, volume));
             }
         }
-        if is_complete {
+        if is_complete && outcome.is_ok() {
             self.followed_version.store(map.version, Ordering::Relaxed);
         }
-        Ok(())
+        outcome
+    }
+
+    /// The volume of the replica that a shard has on this node.
+    pub(super) fn own_volume_in(&self, shard: &Shard) -> Option<Volume> {
+        shard.replica_on(self.router.config.number).map(|replica| replica.volume)
     }
 
     fn start_replica(&self, map: &ShardMap, shard: &Shard, volume: Volume) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::message::{Body, LogEnd};
 use crate::router::Router;
 use crate::wait::{Monitor, unless};
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Duty, Error, Result, SqlState, probe};
+use orrery_base::{Cause, Cx, Duty, Error, Result, SqlState, probe};
 use orrery_store::{
     Cluster, ClusterStatus, Envelope, Member, MemberStatus, NodeNumber, NodeOptions, Store, StoreOptions,
 };
@@ -48,10 +48,8 @@ struct State {
     is_stopping: bool,
     has_stopped: bool,
     is_broken: bool,
-    /// An attempt to open or to run the store has failed.
-    has_failed: bool,
-    /// The last attempt to open or to run the store has met a full disk.
-    has_met_full_disk: bool,
+    /// Why the last attempt to open or to run the store has failed, until one succeeds.
+    failure: Option<Error>,
     /// On the leader: for how long the group has had no work.
     idle_ticks: u64,
     /// On a follower: how many ticks it may still skip.
@@ -85,8 +83,7 @@ impl LocalReplica {
         self.state.notify(|state| state.is_stopping = true);
     }
 
-    /// Whether the replica has been told to stop, as when the map no longer has it.
-    pub fn is_stopping(&self) -> bool {
+    fn is_stopping(&self) -> bool {
         self.state.with(|state| state.is_stopping)
     }
 
@@ -100,7 +97,8 @@ impl LocalReplica {
 
     /// Whether the disk refuses the replica's writes.
     pub fn is_stuck(&self) -> bool {
-        self.state.with(|state| state.has_met_full_disk)
+        let is_full_disk = |failure: &Error| failure.code() == SqlState::DISK_FULL;
+        self.state.with(|state| state.failure.as_ref().is_some_and(is_full_disk))
             || self.member().is_some_and(|member| member.status().is_stuck)
     }
 
@@ -108,10 +106,14 @@ impl LocalReplica {
         self.state.with(|state| state.member.clone())
     }
 
-    /// Like [`LocalReplica::member`], but waits for the first attempt to open the store.
-    pub async fn member_once_opened(&self) -> Option<Member> {
-        let outcome = |state: &mut State| {
-            (state.member.is_some() || state.has_failed || state.has_stopped).then(|| state.member.clone())
+    /// Like [`LocalReplica::member`], but waits for an attempt to open the store. Errors: why that has failed.
+    pub async fn member_once_opened(&self) -> Result<Member> {
+        let outcome = |state: &mut State| match (&state.member, &state.failure) {
+            (Some(member), _) => Some(Ok(member.clone())),
+            (None, Some(failure)) => Some(Err(failure.clone())),
+            (None, None) => {
+                state.has_stopped.then(|| Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "it was closed")))
+            }
         };
         self.state.until(outcome).await
     }
@@ -194,7 +196,10 @@ impl LocalReplica {
     ) {
         // Such a replica may have forgotten a vote, so it must not return to its group.
         if self.router.journal.has_lost_writes_of(self.volume) && founding != Founding::WithOwnRows {
-            return self.state.with(|state| state.is_broken = true);
+            return self.state.with(|state| {
+                state.is_broken = true;
+                state.failure = Some(Error::corrupt("the journal has lost some of its writes"));
+            });
         }
         while !self.is_stopping() {
             let opened = self.open(cx, options, &peers, founding).await;
@@ -213,12 +218,13 @@ impl LocalReplica {
                 error.message(),
                 error.code()
             ));
+            // Only this node writes a replica's file, so one that is no database has been overwritten.
+            let is_damaged = error.duty() == Duty::Corrupt || error.is_caused_by(Cause::NotADatabase);
             self.state.notify(|state| {
-                state.has_failed = true;
-                state.is_broken |= error.duty() == Duty::Corrupt;
-                state.has_met_full_disk = error.code() == SqlState::DISK_FULL;
+                state.is_broken |= is_damaged;
+                state.failure = Some(error);
             });
-            if error.duty() == Duty::Corrupt || self.router.sleep(cx, REOPEN_MICROS).await.is_err() {
+            if is_damaged || self.router.sleep(cx, REOPEN_MICROS).await.is_err() {
                 return;
             }
         }
@@ -268,7 +274,7 @@ impl LocalReplica {
         self.state.notify(|state| {
             state.member = Some(member.clone());
             state.halted = None;
-            state.has_met_full_disk = false;
+            state.failure = None;
         });
         self.spawn_drivers(&store, member);
         let is_over =

@@ -42,7 +42,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         let first = superblock::read_copy(cx, PLACES[0][0]).await?;
         return Err(match Superblock::decode(&first, 0) {
             Err(superblock::CopyFault::Empty | superblock::CopyFault::Foreign) => {
-                Error::new(SqlState::SYSTEM_ERROR, "not an Orrery database")
+                superblock::not_a_database()
             }
             _ => Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "there is a data file already"),
         });

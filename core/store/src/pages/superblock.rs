@@ -49,7 +49,7 @@ use crate::pages::leaf::packed::Packing;
 use orrery_base::Cx;
 use orrery_base::disk::FileId;
 use orrery_base::hash::checksum;
-use orrery_base::{Error, PagePtr, Result, SqlState, Timestamp};
+use orrery_base::{Cause, Error, PagePtr, Result, SqlState, Timestamp};
 
 /// Bytes of a copy.
 pub const COPY_BYTES: usize = 4096;
@@ -411,9 +411,7 @@ pub fn choose(copies: &[[Vec<u8>; 2]; 2]) -> Result<Chosen> {
             (4, _) => {
                 Error::new(SqlState::UNDEFINED_FILE, "there is no database: its creation never finished")
             }
-            (_, foreign) if foreign + empty == 4 => {
-                Error::new(SqlState::SYSTEM_ERROR, "not an Orrery database")
-            }
+            (_, foreign) if foreign + empty == 4 => not_a_database(),
             _ => Error::corrupt("all copies of the superblock are damaged").with_detail(damaged.join("; ")),
         });
     };
@@ -422,6 +420,10 @@ pub fn choose(copies: &[[Vec<u8>; 2]; 2]) -> Result<Chosen> {
         .rev()
         .find(|older| older.generation != newest.generation && older.checksum() == newest.parent_checksum);
     Ok(Chosen { newest, older, damaged })
+}
+
+pub(super) fn not_a_database() -> Error {
+    Error::new(SqlState::SYSTEM_ERROR, "not an Orrery database").caused_by(Cause::NotADatabase)
 }
 
 #[cfg(test)]
