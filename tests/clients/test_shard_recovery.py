@@ -70,6 +70,22 @@ def test_a_shard_without_a_majority_is_replaced_online(five, command, row_count)
     assert five.value("SELECT count(*) FROM t", 1) == row_count + 3
 
 
+def test_the_leader_names_a_shard_whose_replicas_were_wiped(five):
+    assert until(lambda: replicas(five)) == [1, 2, 3]
+    shard = five.value("SELECT shard FROM orrery.shards")
+    for node in (2, 3):
+        five.kill(node)
+    for node in (2, 3):
+        shutil.rmtree(five.home / f"data{node}")
+        five.start(node)
+    until(lambda: five.value("SELECT count(*) = 5 FROM orrery.cluster WHERE is_heard AND role <> 'learner'", 1))
+    warning = f"shard {shard} has no majority without the nodes [2, 3]"
+    until(lambda: warning in five.command(five.leader(), "status"))
+    five.value(f"ALTER SYSTEM RECOVER SHARD {shard}", 1)
+    assert five.value("SELECT count(*) FROM t", 2) == 100
+    assert "no majority" not in five.command(five.leader(), "status")
+
+
 @pytest.mark.parametrize("way", ["archive", pytest.param("backup", marks=pytest.mark.slow), "export"])
 def test_a_new_cluster_gets_the_same_shards(tmp_path, way):
     for name in ("old", "new"):

@@ -5,7 +5,8 @@
 
 use super::actions::{Edit, invalid, no_replica, no_shard, too_few_nodes};
 use super::placement::Purpose;
-use super::{Author, Controller, Record};
+use super::registry::LIVE_TICKS;
+use super::{Author, Controller, Record, State};
 use crate::host::TICKS_PER_SECOND;
 use crate::map::{Recovery, Replica, Shard};
 use crate::message::{Probe, Reply, ShardResult, Stop};
@@ -21,6 +22,24 @@ const PROBE_TIMEOUT_COUNT: u64 = 12;
 const FOUNDING_TICKS_MAX: u64 = 60 * TICKS_PER_SECOND;
 
 impl Controller {
+    /// See [`orrery_store::sharded::Shards::replicas_without_vote`].
+    pub fn replicas_without_vote(&self) -> Vec<(u64, NodeNumber)> {
+        // A former leader gets no more reports.
+        if self.check_leading().is_err() {
+            return Vec::new();
+        }
+        self.state.with(|State { map, registry }| {
+            let mut found = Vec::new();
+            let shards = map.iter().flat_map(|map| &map.shards);
+            for shard in shards.filter(|shard| registry.leader_of(shard).is_none()) {
+                let lost =
+                    shard.replicas.iter().filter(|replica| registry.joining_ticks(replica) > LIVE_TICKS);
+                found.extend(lost.map(|replica| (shard.id, replica.node)));
+            }
+            found
+        })
+    }
+
     pub(super) async fn replace_lost_shard(
         &self,
         cx: &Cx,

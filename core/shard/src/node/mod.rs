@@ -315,6 +315,11 @@ impl Shards for Node {
         self.router.map().shards.iter().map(|shard| (shard.id, shard.nodes())).collect()
     }
 
+    fn replicas_without_vote(&self) -> Vec<(u64, u16)> {
+        let controller = lock(&self.controller).clone();
+        controller.map(|controller| controller.replicas_without_vote()).unwrap_or_default()
+    }
+
     fn local_replicas(&self) -> Vec<(u64, ClusterStatus)> {
         Node::replicas(self)
             .iter()

@@ -9,12 +9,11 @@ pub enum ShardProblem {
     /// Since it has started, this node has not yet had a voting replica of each of its shards.
     CatchingUp,
     /// This node's replica stands still.
-    DiskRefuses {
-        shard: u64,
-    },
+    DiskRefuses { shard: u64 },
     NoMajority {
         shard: u64,
-        silent: Vec<NodeNumber>,
+        /// The nodes that do not answer, or have lost their replica.
+        missing: Vec<NodeNumber>,
     },
 }
 
@@ -25,8 +24,8 @@ impl fmt::Display for ShardProblem {
             ShardProblem::DiskRefuses { shard } => {
                 write!(f, "the disk refuses the writes of shard {shard}: it may be full")
             }
-            ShardProblem::NoMajority { shard, silent } => {
-                write!(f, "shard {shard} has no majority without the nodes {silent:?}")
+            ShardProblem::NoMajority { shard, missing } => {
+                write!(f, "shard {shard} has no majority without the nodes {missing:?}")
             }
         }
     }
@@ -46,11 +45,26 @@ impl Store {
         let mut problems = Vec::from_iter((!shards.has_caught_up()).then_some(ShardProblem::CatchingUp));
         let stuck = shards.local_replicas().into_iter().filter(|(_, status)| status.is_stuck);
         problems.extend(stuck.map(|(shard, _)| ShardProblem::DiskRefuses { shard }));
-        problems.extend(
-            self.unavailable_shards()
-                .into_iter()
-                .map(|(shard, silent)| ShardProblem::NoMajority { shard, silent }),
-        );
+        problems.extend(self.unavailable_shards());
         problems
+    }
+
+    /// The shards that have lost a majority of their replicas. It sends no message.
+    pub fn unavailable_shards(self: &Arc<Self>) -> Vec<ShardProblem> {
+        let (Ok(shards), Some(member)) = (self.shards(), self.member()) else { return Vec::new() };
+        let status = member.status();
+        if status.leader.is_none() {
+            return Vec::new();
+        }
+        let is_silent =
+            |node: NodeNumber| status.members.iter().any(|member| member.number == node && !member.is_heard);
+        let without_vote = shards.replicas_without_vote();
+        let if_unavailable = |(shard, nodes): (u64, Vec<NodeNumber>)| {
+            let is_missing = |node: &NodeNumber| is_silent(*node) || without_vote.contains(&(shard, *node));
+            let mut missing = Vec::from_iter(nodes.iter().copied().filter(is_missing));
+            missing.sort_unstable();
+            (2 * missing.len() > nodes.len()).then_some(ShardProblem::NoMajority { shard, missing })
+        };
+        shards.replicas().into_iter().filter_map(if_unavailable).collect()
     }
 }

@@ -184,6 +184,10 @@ pub trait Shards: Send + Sync {
     /// Each shard's id and the nodes of its replicas, by this node's copy of the map.
     fn replicas(&self) -> Vec<(u64, Vec<u16>)>;
 
+    /// The replicas of leaderless shards that have not voted for a while although their nodes answer, as after the
+    /// loss of a disk. Each is a shard's id with a node. Only the metadata leader knows them.
+    fn replicas_without_vote(&self) -> Vec<(u64, u16)>;
+
     /// The open replicas of this node, each with its shard's id.
     fn local_replicas(&self) -> Vec<(u64, crate::ClusterStatus)>;
 
@@ -380,19 +384,6 @@ impl Store {
             Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "sharded tables need a running cluster")
                 .with_hint("Use a server that was started with --node.")
         })
-    }
-
-    /// The shards that have lost a majority of their replicas, each with its nodes that do not answer the leader. It sends no message.
-    pub fn unavailable_shards(self: &Arc<Self>) -> Vec<(u64, Vec<u16>)> {
-        let (Ok(shards), Some(member)) = (self.shards(), self.member()) else { return Vec::new() };
-        let status = member.status();
-        let is_silent = |node: &u16| status.members.iter().any(|it| it.number == *node && !it.is_heard);
-        let if_unavailable = |(id, nodes): (u64, Vec<u16>)| {
-            let mut silent = Vec::from_iter(nodes.iter().copied().filter(is_silent));
-            silent.sort_unstable();
-            (2 * silent.len() > nodes.len()).then_some((id, silent))
-        };
-        shards.replicas().into_iter().filter(|_| status.leader.is_some()).filter_map(if_unavailable).collect()
     }
 
     /// Whether it has a shard map. That never ends.

@@ -141,13 +141,15 @@ fn shard_alert(problem: &ShardProblem) -> Alert {
                 "Check the free space.",
             )
         },
-        ShardProblem::NoMajority { shard, silent } => unavailable_shard(*shard, silent),
+        ShardProblem::NoMajority { shard, missing } => unavailable_shard(*shard, missing),
     }
 }
 
-fn unavailable_shard(id: u64, silent: &[u16]) -> Alert {
-    let message = format!("it has no majority without the nodes {silent:?}, so statements that need it fail");
-    let advice = "Restart those nodes or repair their network. orrery.shards lists its tables.";
+fn unavailable_shard(id: u64, missing: &[u16]) -> Alert {
+    let message =
+        format!("it has no majority without the nodes {missing:?}, so statements that need it fail");
+    let advice = "Restart those nodes or repair their network. If their disks are lost, \
+        run ALTER SYSTEM RECOVER SHARD. orrery.shards lists its tables.";
     Alert { is_critical: true, ..Alert::new(AlertKind::Node, format!("shard {id}"), message, advice) }
 }
 
