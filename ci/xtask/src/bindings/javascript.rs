@@ -116,7 +116,9 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     let vectors = text(root.join("tests/conformance/encrypted_columns.json"));
     run_node(&project, &["tests/encryption.js".into(), vectors])?;
     let types = ["node_modules/typescript/bin/tsc", "--noEmit", "--strict", "--target", "es2022", "--lib"];
-    let types = types.into_iter().chain(["es2022,dom", "--module", "nodenext", "tests/types.ts"]);
+    // The target folder may be in the clone, whose tsconfig.json is for other files.
+    let types =
+        types.into_iter().chain(["es2022,dom", "--module", "nodenext", "--ignoreConfig", "tests/types.ts"]);
     program("node").args(types).folder(&project).run()?;
     let page = folder("node-page")?;
     link(&project.join("node_modules"), &page.join("node_modules"))?;
