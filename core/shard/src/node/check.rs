@@ -4,6 +4,7 @@ use super::Node;
 use super::replica::LocalReplica;
 use crate::host::{METADATA, TICKS_PER_SECOND, Volume};
 use crate::message::{Call, Finding};
+use crate::router::Backoff;
 use crate::wait::Monitor;
 use orrery_base::disk::DiskOp;
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -38,11 +39,16 @@ impl Node {
     }
 
     /// Checks what the map puts on this node. It takes one replica at a time, so that the others keep the disk.
-    /// Errors: 57P03 if the node stops meanwhile.
+    /// Errors: 57P03 if the node stops meanwhile, or reaches no leader.
     pub(super) async fn check_own_replicas(&self, cx: &Cx) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         if let Some(metadata) = &self.router.metadata {
             findings = self.check_store(METADATA, metadata.clone(), "its file".to_owned()).await;
+        }
+        // A node that has just started has no map yet, and would find nothing to check.
+        let mut backoff = Backoff::for_metadata();
+        while !self.router.fetch_map(cx).await? {
+            backoff.pause(&self.router, cx).await?;
         }
         let start_deadline = self.router.ticks() + START_TICKS;
         for shard in self.router.map().all() {
