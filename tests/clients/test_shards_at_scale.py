@@ -116,6 +116,8 @@ def test_a_blocker_on_another_node_is_shown_and_can_be_ended(cluster):
         pids = [connection.execute("SELECT pg_backend_pid()").fetchone()[0] for connection in (holder, waiter)]
         # The leader keeps an idle counterpart of a session that has forwarded a statement.
         holder.execute("CREATE TABLE forwarded ()")
+        # A query makes the follower catch up. A write that met the new table only with its lease would move to the leader.
+        holder.execute("SELECT 1")
         holder.execute("BEGIN")
         holder.execute(lock)
         waiting = pool.submit(waiter.execute, lock)
