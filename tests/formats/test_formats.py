@@ -23,7 +23,7 @@ import pyarrow.parquet as pq
 import pytest
 
 ORRERY = os.path.abspath(os.environ["ORRERY"])
-FLIGHTS = Path(__file__).resolve().parents[2] / "data/nycflights13/flights-2013-01.csv.gz"
+FLIGHTS = Path(__file__).resolve().parents[2] / "cli/data/nycflights13/flights-2013-01.csv.gz"
 UTC = dt.timezone.utc
 
 

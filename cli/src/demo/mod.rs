@@ -2,7 +2,7 @@
 //! crash replayed from its number. Everything shown is measured in this run; a claim that does not hold ends the demo with
 //! status 1.
 //!
-//! The data are inside the program (a copy of `data/nycflights13`), so the demo needs nothing beside it. It deliberately
+//! The data are inside the program (a copy of `cli/data/nycflights13`), so the demo needs nothing beside it. It deliberately
 //! uses what users have: the shell's session, `import`, `check`, and for the process to kill the plain shell reading a
 //! script.
 
@@ -26,7 +26,7 @@ use crate::import::{self, Input, Reading};
 
 macro_rules! embedded {
     ($name:literal) => {
-        Input::Embedded($name, include_bytes!(concat!("../../../data/nycflights13/", $name)))
+        Input::Embedded($name, include_bytes!(concat!("../../data/nycflights13/", $name)))
     };
 }
 

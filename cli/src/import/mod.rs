@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn types_of_the_demo_data() {
         let types = |file: &str| {
-            let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../data/nycflights13/");
+            let root = concat!(env!("CARGO_MANIFEST_DIR"), "/data/nycflights13/");
             let mut source = Source::open(&Input::File(format!("{root}{file}")), true).unwrap();
             let reading = Reading::with_null("NA");
             let target =

@@ -98,7 +98,7 @@ const TABLES: [(&str, &str); 5] = [
 #[test]
 #[ignore = "needs python3 with sqlite3"]
 fn a_month_of_flights_gives_the_rows_that_sqlite_gives() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/nycflights13");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cli/data/nycflights13");
     compare(&folder, ["", "", "", "-2013-01", "-2013-01"], 27_004);
 }
 

@@ -183,7 +183,7 @@ fn site(built: &Path, how: Build) -> Result<PathBuf, Failure> {
     copy_files(&text(built), &site.join("orrerydb"))?;
     copy_files("wasm/demo", &site.join("demo"))?;
     copy_files(&text(built), &site.join("demo/orrerydb"))?;
-    copy_files("data/nycflights13", &site.join("demo/data"))?;
+    copy_files("cli/data/nycflights13", &site.join("demo/data"))?;
     copy_files("wasm/replay", &site.join("replay"))?;
     copy_files(&text(built), &site.join("replay/orrerydb"))?;
     copy_files("wasm/cluster", &site.join("cluster"))?;

@@ -59,7 +59,7 @@ fn uses(file: &File, ban: &Ban) -> Vec<String> {
         Scope::Core if file.path.starts_with("core/") => &file.code,
         Scope::Core => return Vec::new(),
         Scope::Code => &file.code,
-        Scope::Text if file.path.starts_with("data/") => return Vec::new(),
+        Scope::Text if file.path.starts_with("cli/data/") => return Vec::new(),
         Scope::Text => &file.text,
         Scope::Terms if file.path.contains("release_0_1") => return Vec::new(),
         Scope::Terms if file.is_rust() || file.path.ends_with(".md") => &file.text,

@@ -53,7 +53,7 @@ fn finished(output: &Output) -> Run {
 
 /// The repository's month of flights.
 pub fn data(file: &str) -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/nycflights13");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("data/nycflights13");
     folder.join(file).to_str().expect("UTF-8").to_string()
 }
 

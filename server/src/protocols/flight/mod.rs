@@ -1,4 +1,4 @@
-//! gRPC over HTTP/2, for `protocols/flight`. Each call is a task that passes its messages to a session's task.
+//! gRPC over HTTP/2, for `server/protocols/flight`. Each call is a task that passes its messages to a session's task.
 
 mod logins;
 mod sessions;

@@ -19,5 +19,5 @@ mod values;
 pub use cluster::{Cluster, ClusterOptions, Route};
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/clients/cluster-clients.md")]
+#[doc = include_str!("../../../docs/clients/cluster-clients.md")]
 struct Page;
