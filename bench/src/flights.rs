@@ -23,8 +23,8 @@ const QUERY: &str = "
 
 /// Prints the row.
 pub fn run(folder: &Path) {
-    let source =
-        std::env::var("ORRERY_FLIGHTS").map_or_else(|_| PathBuf::from("cli/data/nycflights13"), PathBuf::from);
+    let source = std::env::var("ORRERY_FLIGHTS")
+        .map_or_else(|_| PathBuf::from("cli/data/nycflights13"), PathBuf::from);
     let orrery = Database::open(folder.join("flights.orrery")).expect("orrery opens");
     let mut connection = orrery.connect();
     connection.set("orrery.result_cache", "off").expect("a setting");

@@ -42,7 +42,8 @@ impl Connection {
     ) -> Result<()> {
         let callback = move |args: Vec<Datum>| {
             let args = Vec::from_iter(args.into_iter().map(Value::from_datum));
-            let panicked = |_| Error::new(SqlState(*b"38000"), "a function of the program panicked");
+            let panicked =
+                |_| Error::new(SqlState::EXTERNAL_ROUTINE_EXCEPTION, "a function of the program panicked");
             Ok(catch_unwind(AssertUnwindSafe(|| function(&args))).map_err(panicked)??.to_datum())
         };
         #[cfg(unix)]

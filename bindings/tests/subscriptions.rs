@@ -1,4 +1,4 @@
-//! Change streams and live queries, as `docs/guides/streams.md` describes them.
+//! Change streams and live queries, as `docs/guides/changes.md` describes them.
 
 use orrerydb::{Change, ChangeStream, Connection, Database, Operation, Result, Row};
 use std::time::Duration;

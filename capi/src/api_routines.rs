@@ -116,8 +116,10 @@ fn set_result(read: impl FnOnce() -> Result<orrerydb::Result<Value>, Stop>) -> o
     guard(|| {
         RESULT.with_borrow_mut(|result| {
             let result = result.as_mut().ok_or(Stop::Misuse("no function is running on this thread"))?;
-            *result =
-                Err(Error::new(SqlState(*b"38000"), "the function's result is a NULL pointer or not UTF-8"));
+            *result = Err(Error::new(
+                SqlState::EXTERNAL_ROUTINE_EXCEPTION,
+                "the function's result is a NULL pointer or not UTF-8",
+            ));
             *result = read()?;
             Ok(orrery_status::ORRERY_OK)
         })
@@ -163,7 +165,7 @@ pub unsafe extern "C" fn orrery_result_bytes(bytes: *const u8, len: usize) -> or
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn orrery_result_error(message: *const c_char) -> orrery_status {
     // SAFETY: this function's contract.
-    set_result(|| Ok(Err(Error::new(SqlState(*b"38000"), unsafe { raw::text(message)? }))))
+    set_result(|| Ok(Err(Error::new(SqlState::EXTERNAL_ROUTINE_EXCEPTION, unsafe { raw::text(message)? }))))
 }
 
 /// Calls `receiver` for each notice that routines have raised since the last call, oldest first. NULL discards them.

@@ -88,7 +88,7 @@ pub(crate) fn guard(body: impl FnOnce() -> Outcome) -> orrery_status {
             orrery_status::ORRERY_ERROR
         }
         Err(Stop::Misuse(what)) => {
-            remember(&Error::new(SqlState(*b"HY010"), what));
+            remember(&Error::new(SqlState::FUNCTION_SEQUENCE_ERROR, what));
             orrery_status::ORRERY_MISUSE
         }
     }

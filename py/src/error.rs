@@ -62,7 +62,7 @@ pub(crate) fn misuse(py: Python<'_>, code: orrerydb::SqlState, message: &str) ->
 /// A mistake that is not about the database at all.
 pub(crate) fn interface(py: Python<'_>, message: String) -> PyErr {
     let exception = InterfaceError::new_err(message.clone());
-    let error = orrerydb::Error::new(orrerydb::SqlState(*b"HY010"), message);
+    let error = orrerydb::Error::new(orrerydb::SqlState::FUNCTION_SEQUENCE_ERROR, message);
     describe(py, &exception, "HY010", &error).map_or_else(|failed| failed, |()| exception)
 }
 

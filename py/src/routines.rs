@@ -43,9 +43,10 @@ pub(crate) fn call(function: &Py<PyAny>, args: &[Value], raised: &Raised) -> orr
             |error| {
                 if error.is_instance_of::<PyException>(py) {
                     let traceback = error.traceback(py).and_then(|it| it.format().ok());
-                    return traceback
-                        .into_iter()
-                        .fold(Error::new(SqlState(*b"38000"), error.to_string()), Error::with_detail);
+                    return traceback.into_iter().fold(
+                        Error::new(SqlState::EXTERNAL_ROUTINE_EXCEPTION, error.to_string()),
+                        Error::with_detail,
+                    );
                 }
                 // KeyboardInterrupt and SystemExit reach the program as they are.
                 *raised.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(error);

@@ -23,7 +23,7 @@ pub(crate) fn call(number: u32, args: &[Value]) -> Result<Value> {
     let mut row = Vec::new();
     args.iter().try_for_each(|it| codec::write(&mut row, &it.into(), it.natural_type()))?;
     match host::call_function(number, row.as_ptr() as usize, args.len()) {
-        Some(message) => Err(Error::new(SqlState(*b"38000"), message)),
+        Some(message) => Err(Error::new(SqlState::EXTERNAL_ROUTINE_EXCEPTION, message)),
         None => Reader(&RESULT.take()).value(),
     }
 }

@@ -9,6 +9,7 @@ pub mod buf;
 pub mod codec;
 pub mod disk;
 pub mod error;
+pub mod error_codes;
 pub mod gauge;
 pub mod governor;
 pub mod hash;

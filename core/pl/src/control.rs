@@ -18,7 +18,6 @@ use std::sync::Arc;
 const PAUSE_INTERVAL: u32 = 256;
 /// Instructions may be slow, so the host reads its clock after so many.
 const CLOCK_INTERVAL: u32 = 16;
-const CASE_NOT_FOUND: SqlState = SqlState(*b"20000");
 
 /// An entry of the control stack.
 pub(crate) enum Control<'a> {
@@ -128,7 +127,7 @@ impl<'a> Call<'a> {
             Op::RaiseAgain => {
                 return self.handled_error("RAISE without parameters").cloned().map(Flow::RaiseAgain);
             }
-            Op::CaseNotFound => Err(Error::new(CASE_NOT_FOUND, "case not found")
+            Op::CaseNotFound => Err(Error::new(SqlState::CASE_NOT_FOUND, "case not found")
                 .with_hint("CASE statement is missing ELSE part.")),
             Op::Initialize(variable, default) => self.initialize(*variable, *default).await,
             Op::Assign(target, value) => self.assign_expression(target, *value).await,

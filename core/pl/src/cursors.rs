@@ -3,7 +3,7 @@
 use crate::control::{Control, Progress};
 use crate::instance::Call;
 use crate::query_loop::QueryLoop;
-use crate::statements::{INVALID_CURSOR_DEFINITION, Rows};
+use crate::statements::Rows;
 use crate::{Output, Statement};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
@@ -42,7 +42,7 @@ impl Call<'_> {
             }
             _ => {
                 return Err(Error::new(
-                    INVALID_CURSOR_DEFINITION,
+                    SqlState::INVALID_CURSOR_DEFINITION,
                     "a cursor can only be opened for one query",
                 ));
             }

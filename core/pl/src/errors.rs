@@ -10,10 +10,6 @@ use orrery_types::notice::{Notice, Severity};
 use orrery_types::{SqlType, names};
 use std::fmt::Display;
 
-const RAISE_EXCEPTION: SqlState = SqlState(*b"P0001");
-const ASSERT_FAILURE: SqlState = SqlState(*b"P0004");
-const NO_ACTIVE_HANDLER: SqlState = SqlState(*b"0Z002");
-
 /// The context of a runaway recursion ends here.
 const CONTEXT_BYTES_MAX: usize = 8 << 10;
 
@@ -32,7 +28,7 @@ fn catches(condition: Option<SqlState>, code: SqlState) -> bool {
         Some(condition) => {
             condition == code || condition.0.ends_with(b"000") && condition.0[..2] == code.0[..2]
         }
-        None => code != SqlState::QUERY_CANCELED && code != ASSERT_FAILURE,
+        None => code != SqlState::QUERY_CANCELED && code != SqlState::ASSERT_FAILURE,
     }
 }
 
@@ -75,7 +71,10 @@ impl Call<'_> {
             .rev()
             .find_map(|it| if let Control::Handling(error) = it { Some(error) } else { None });
         found.ok_or_else(|| {
-            Error::new(NO_ACTIVE_HANDLER, format!("{statement} cannot be used outside an exception handler"))
+            Error::new(
+                SqlState::NO_ACTIVE_HANDLER,
+                format!("{statement} cannot be used outside an exception handler"),
+            )
         })
     }
 
@@ -114,7 +113,7 @@ impl Call<'_> {
             return Ok(());
         }
         let message = if let Some(message) = message { self.text(message).await? } else { None };
-        Err(Error::new(ASSERT_FAILURE, message.as_deref().unwrap_or("assertion failed")))
+        Err(Error::new(SqlState::ASSERT_FAILURE, message.as_deref().unwrap_or("assertion failed")))
     }
 
     pub(crate) async fn get_diagnostics(&mut self, target: &Reference, item: Diagnostic) -> Result<()> {
@@ -143,7 +142,7 @@ fn report(severity: Option<Severity>, fields: Vec<(ErrorField, String)>) -> Resu
     let given = |field| fields.iter().find(|it| it.0 == field).map(|it| it.1.as_str());
     let code = given(ErrorField::Code).map(condition_codes).transpose()?.map(|codes| codes[0]);
     let code = code.filter(|it| *it != SqlState::SUCCESSFUL_COMPLETION).unwrap_or(match severity {
-        None => RAISE_EXCEPTION,
+        None => SqlState::RAISE_EXCEPTION,
         Some(Severity::Warning) => SqlState::WARNING,
         Some(_) => SqlState::SUCCESSFUL_COMPLETION,
     });

@@ -14,8 +14,6 @@ use orrery_types::datum::Datum;
 use orrery_types::{LogicalType, SqlType};
 use std::sync::Arc;
 
-const NO_RETURN_STATEMENT: SqlState = SqlState(*b"2F005");
-
 impl Call<'_> {
     /// What the expression of a RETURN is converted to.
     #[inline]
@@ -51,7 +49,10 @@ impl Call<'_> {
             _ if function.returns_void() => Ok("".into()),
             _ => {
                 let what = if function.returns_trigger() { "trigger procedure" } else { "function" };
-                Err(Error::new(NO_RETURN_STATEMENT, format!("control reached end of {what} without RETURN")))
+                Err(Error::new(
+                    SqlState::NO_RETURN_STATEMENT,
+                    format!("control reached end of {what} without RETURN"),
+                ))
             }
         }
     }

@@ -14,10 +14,6 @@ use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
 use std::sync::Arc;
 
-const NO_DATA_FOUND: SqlState = SqlState(*b"P0002");
-const TOO_MANY_ROWS: SqlState = SqlState(*b"P0003");
-pub(crate) const INVALID_CURSOR_DEFINITION: SqlState = SqlState(*b"42P11");
-
 /// Reads a result row by row.
 pub(crate) struct Rows {
     source: Box<dyn RowSource>,
@@ -31,7 +27,7 @@ impl Rows {
     pub(crate) fn of(output: Output) -> Result<Rows> {
         let Output { command, rows, .. } = output;
         let source = rows.ok_or_else(|| {
-            Error::new(INVALID_CURSOR_DEFINITION, format!("cannot open {command} query as cursor"))
+            Error::new(SqlState::INVALID_CURSOR_DEFINITION, format!("cannot open {command} query as cursor"))
         })?;
         let row_type = Arc::new(RowType(
             (0..).map_while(|it| source.column(it)).map(|(name, ty)| (name.into(), ty)).collect(),
@@ -173,9 +169,9 @@ impl Call<'_> {
             (Some(into), Some(_)) => into,
         };
         let error = match output.row_count {
-            0 if into.is_strict => Error::new(NO_DATA_FOUND, "query returned no rows"),
+            0 if into.is_strict => Error::new(SqlState::NO_DATA_FOUND, "query returned no rows"),
             2.. if into.is_strict || is_static && is_change => {
-                Error::new(TOO_MANY_ROWS, "query returned more than one row")
+                Error::new(SqlState::TOO_MANY_ROWS, "query returned more than one row")
             }
             _ => return self.assign_first_row(&into.targets, output).await,
         };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// `external_routine_exception`
-pub(crate) const ENDPOINT_FAILED: SqlState = SqlState(*b"38000");
+pub(crate) const ENDPOINT_FAILED: SqlState = SqlState::EXTERNAL_ROUTINE_EXCEPTION;
 const TIMEOUT_SECONDS: u32 = 120;
 const CONCURRENT_COUNT_MAX: usize = 8;
 

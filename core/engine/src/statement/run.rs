@@ -412,7 +412,7 @@ impl Running<'_> {
             scan.table.report_to(Box::new(move |message| {
                 mailbox.notices.push(orrery_types::notice::Notice {
                     severity,
-                    report: Error::new(SqlState(*b"00000"), message),
+                    report: Error::new(SqlState::SUCCESSFUL_COMPLETION, message),
                 })
             }));
         }

@@ -229,9 +229,8 @@ impl<'a> Target<'a> {
 }
 
 pub(super) fn changed_by_call() -> orrery_base::Error {
-    const TRIGGERED_DATA_CHANGE_VIOLATION: orrery_base::SqlState = orrery_base::SqlState(*b"27000");
     orrery_base::Error::new(
-        TRIGGERED_DATA_CHANGE_VIOLATION,
+        orrery_base::SqlState::TRIGGERED_DATA_CHANGE_VIOLATION,
         "tuple to be updated was already modified by an operation triggered by the current command",
     )
     .with_hint(

@@ -76,6 +76,11 @@ const CONDITIONS: &str = "\
     P0000:plpgsql_error P0001:raise_exception P0002:no_data_found P0003:too_many_rows P0004:assert_failure XX000:internal_error \
     XX001:data_corrupted XX002:index_corrupted";
 
+/// The name by which an exception handler catches this code.
+pub fn condition_name(code: SqlState) -> Option<&'static str> {
+    CONDITIONS.split(' ').find_map(|entry| entry.strip_prefix(code.as_str())?.strip_prefix(':'))
+}
+
 /// The codes that a condition's name, or a code itself, stands for. A few names have two. Errors: 42704.
 pub fn condition_codes(name: &str) -> Result<Vec<SqlState>> {
     let is_code = |text: &&str| text.bytes().all(|it| it.is_ascii_digit() || it.is_ascii_uppercase());

@@ -10,8 +10,6 @@ use orrery_types::SqlType;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-const ERROR_IN_ASSIGNMENT: SqlState = SqlState(*b"22005");
-
 impl<'a> Compiler<'a> {
     /// Passes the tokens before the first of `ends` that is outside of parentheses.
     pub(super) fn until(&mut self, ends: &[&str]) -> Result<Range<usize>> {
@@ -177,7 +175,10 @@ impl<'a> Compiler<'a> {
         let variable = &self.program.variables[reference.variable];
         if variable.is_constant {
             return Err(self
-                .error(ERROR_IN_ASSIGNMENT, format!("variable \"{}\" is declared CONSTANT", variable.name))
+                .error(
+                    SqlState::ERROR_IN_ASSIGNMENT,
+                    format!("variable \"{}\" is declared CONSTANT", variable.name),
+                )
                 .moved_to(Some(at)));
         }
         Ok(reference)

@@ -16,7 +16,7 @@ use crate::Parsed;
 use crate::ast::{Statement, TypeName};
 use crate::lexer::{Kind, Token};
 pub use code::*;
-pub use conditions::condition_codes;
+pub use conditions::{condition_codes, condition_name};
 use orrery_base::{Governor, Result};
 use orrery_types::SqlType;
 use orrery_types::catalog::Function;

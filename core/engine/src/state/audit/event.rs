@@ -6,7 +6,7 @@ use orrery_base::{SqlState, stored};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(crate) const SUCCESS: SqlState = SqlState(*b"00000");
+pub(crate) const SUCCESS: SqlState = SqlState::SUCCESSFUL_COMPLETION;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {

@@ -28,7 +28,6 @@ use orrery_types::text::FormatSettings;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-const INVALID_TRANSACTION_TERMINATION: SqlState = SqlState(*b"2D000");
 /// A routine gives way once it has run for so long.
 const SLICE_MICROS: u64 = 10_000;
 /// The name of the savepoints of blocks with handlers. No user can write it.
@@ -376,11 +375,14 @@ impl Host for SessionHost<'_> {
             self.update_block();
             let Running { session, cx, state, scope, .. } = &mut self.running;
             let Some(block) = state.explicit.as_ref().filter(|_| self.may_commit) else {
-                return Err(Error::new(INVALID_TRANSACTION_TERMINATION, "invalid transaction termination"));
+                return Err(Error::new(
+                    SqlState::INVALID_TRANSACTION_TERMINATION,
+                    "invalid transaction termination",
+                ));
             };
             if !self.subtransactions.is_empty() {
                 return Err(Error::new(
-                    INVALID_TRANSACTION_TERMINATION,
+                    SqlState::INVALID_TRANSACTION_TERMINATION,
                     format!(
                         "cannot {} while a subtransaction is active",
                         if commits { "commit" } else { "roll back" }

@@ -111,7 +111,7 @@ fn check_element(schema: &str, relation: &Name) -> Result<()> {
             let message = format!(
                 "CREATE specifies a schema ({other}) different from the one being created ({schema})"
             );
-            Err(Error::new(SqlState(*b"42P15"), message).at(relation.at))
+            Err(Error::new(SqlState::INVALID_SCHEMA_DEFINITION, message).at(relation.at))
         }
         _ => Ok(()),
     }

@@ -27,9 +27,6 @@ use orrery_types::datum::Datum;
 use orrery_types::names;
 use orrery_types::{Collation, SqlType};
 
-const COLLATION_MISMATCH: SqlState = SqlState(*b"42P21");
-const INDETERMINATE_COLLATION: SqlState = SqlState(*b"42P22");
-
 /// The collation of an expression, unless that is the default.
 struct Derived {
     is_explicit: bool,
@@ -366,9 +363,9 @@ fn decided(Derived { is_explicit, collation }: Derived) -> Result<String> {
     match collation {
         Collation::Named(name) => Ok(name.to_string()),
         _ if is_explicit => {
-            Err(Error::new(COLLATION_MISMATCH, "collation mismatch between explicit collations"))
+            Err(Error::new(SqlState::COLLATION_MISMATCH, "collation mismatch between explicit collations"))
         }
-        _ => Err(Error::new(INDETERMINATE_COLLATION, "could not determine which collation to use")
+        _ => Err(Error::new(SqlState::INDETERMINATE_COLLATION, "could not determine which collation to use")
             .with_hint("Choose one with COLLATE.")),
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn check_columns(catalog: &Catalog, parent: &Table, child: &Table) ->
                 names::last(&child.name),
                 column.name
             );
-            return wrong(SqlState(*b"42P21"), message);
+            return wrong(SqlState::COLLATION_MISMATCH, message);
         }
         if column.passes_on_not_null() && (!own.passes_on_not_null() || column.not_null && !own.not_null) {
             return refuse(format!("column \"{}\" in child table must be marked NOT NULL", column.name));
