@@ -58,6 +58,7 @@ mod sort_merge;
 pub mod spill;
 pub mod spool;
 mod stepwise;
+mod stopwatch;
 mod subquery;
 mod system_view_scan;
 #[cfg(test)]
@@ -144,8 +145,8 @@ impl ExecContext {
 
     /// Counts what the operators do. Clones made afterwards count into the same place.
     #[must_use]
-    pub fn with_metrics(mut self) -> Self {
-        self.metrics = Some(Arc::default());
+    pub fn with_metrics(mut self, metrics: metrics::Metrics) -> Self {
+        self.metrics = Some(Arc::new(metrics));
         self
     }
 

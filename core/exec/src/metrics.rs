@@ -1,6 +1,9 @@
 //! What the operators of a run did, for EXPLAIN ANALYZE and for estimates to learn from. Nodes are numbered in pre-order: the root's tree first, then
-//! each subquery's tree. Everything counted here is a function of the plan, the data and the budget: it repeats.
+//! each subquery's tree. Everything counted here but times is a function of the plan, the data and the budget: it repeats.
 
+pub use crate::stopwatch::NodeTime;
+use crate::stopwatch::{Lap, Stopwatch};
+use orrery_base::governor::Clock;
 use orrery_base::task::lock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,9 +21,15 @@ pub struct Counters {
     range_tombstones: AtomicU64,
     opens: AtomicU64,
     ends: AtomicU64,
+    stopwatch: Option<Stopwatch>,
 }
 
 impl Counters {
+    /// Begins a period of work, if the statement is timed.
+    pub(crate) fn start_lap(&self) -> Option<Lap<'_>> {
+        self.stopwatch.as_ref().map(Stopwatch::start)
+    }
+
     /// A batch went out.
     pub fn batch(&self, row_count: usize) {
         self.rows.fetch_add(row_count as u64, Ordering::Relaxed);
@@ -65,13 +74,19 @@ impl Counters {
 }
 
 /// The counters of all operators of a statement.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Metrics {
     nodes: Mutex<Vec<Arc<Counters>>>,
     skips_subplans: bool,
+    clock: Option<Clock>,
 }
 
 impl Metrics {
+    /// Counters that also time each node by this clock.
+    pub fn timed(clock: Clock) -> Metrics {
+        Metrics { clock: Some(clock), ..Metrics::default() }
+    }
+
     /// Counters that may miss the runs of correlated subqueries, of the inner sides of dependent joins and of the steps of recursions.
     pub fn without_subplans() -> Metrics {
         Metrics { skips_subplans: true, ..Metrics::default() }
@@ -85,7 +100,10 @@ impl Metrics {
     pub fn node(&self, number: usize) -> Arc<Counters> {
         let mut nodes = lock(&self.nodes);
         if nodes.len() <= number {
-            nodes.resize_with(number + 1, Arc::default);
+            let stopwatch = || self.clock.clone().map(Stopwatch::new);
+            nodes.resize_with(number + 1, || {
+                Arc::new(Counters { stopwatch: stopwatch(), ..Counters::default() })
+            });
         }
         nodes[number].clone()
     }
@@ -101,6 +119,7 @@ impl Metrics {
             looked_up_rows: counters.looked_up_rows.load(Ordering::Relaxed),
             scanned_rows: counters.scanned_rows.load(Ordering::Relaxed),
             range_tombstones: counters.range_tombstones.load(Ordering::Relaxed),
+            time: counters.stopwatch.as_ref().map(Stopwatch::read),
             is_complete: counters.ends.load(Ordering::Relaxed)
                 >= counters.opens.load(Ordering::Relaxed).max(1),
         };
@@ -127,6 +146,8 @@ pub struct NodeMetrics {
     pub scanned_rows: u64,
     /// Range tombstones that deleted the rows of a scan, and their index entries.
     pub range_tombstones: u64,
+    /// `None` unless the statement was [timed](Metrics::timed).
+    pub time: Option<NodeTime>,
     /// It ran to its end, each time that it began.
     pub is_complete: bool,
 }

@@ -583,6 +583,8 @@ impl Operator for Measured {
 
     fn split<'a>(&'a mut self, cx: &'a Cx) -> Split<'a> {
         Box::pin(async move {
+            // A hash join builds its table while it is split.
+            let _lap = self.counters.start_lap();
             let morsels = split_under(cx, &mut self.operator, |it| Measured::new(it, &self.counters)).await?;
             Ok(morsels.inspect(|_| self.counters.ended()))
         })
@@ -590,7 +592,13 @@ impl Operator for Measured {
 
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
+            let lap = self.counters.start_lap();
             let batch = self.operator.next(cx).await?;
+            if let Some(lap) = &lap
+                && batch.as_ref().is_some_and(|batch| batch.row_count > 0)
+            {
+                lap.gave_rows();
+            }
             match &batch {
                 Some(batch) => self.counters.batch(batch.row_count),
                 None => self.counters.ended(),

@@ -229,7 +229,7 @@ pub fn context(work_memory_bytes: usize) -> ExecContext {
         metrics: None,
         executor: crate::row::ExecutorChoice::Batch,
     }
-    .with_metrics()
+    .with_metrics(Default::default())
 }
 
 /// What a run gave.

@@ -746,6 +746,9 @@ pub struct ExplainOptions {
     pub costs: bool,
     /// SUMMARY: print how long it took.
     pub summary: bool,
+    /// TIMING: with ANALYZE, print how long each node took. Unlike in PostgreSQL it is off by default, because programs written
+    /// for release 0.1.0 read the lines without it.
+    pub timing: bool,
     /// VERBOSE: print the columns of each node.
     pub verbose: bool,
     /// BUFFERS: print pages read, and written to temporary files.

@@ -598,12 +598,11 @@ impl Parser<'_> {
                     ("verbose", _) => options.verbose = on,
                     ("why", _) => options.why = on,
                     ("buffers", _) => options.buffers = on,
+                    ("timing", _) => options.timing = on,
                     ("format", "text") => options.format = ExplainFormat::Text,
                     ("format", "json") => options.format = ExplainFormat::Json,
                     ("format", "xml") => options.format = ExplainFormat::Xml,
                     ("format", "yaml") => options.format = ExplainFormat::Yaml,
-                    // No node has a time of its own.
-                    ("timing", _) => {}
                     // These ask for further lines, which no plan has here.
                     ("wal" | "settings" | "memory" | "serialize", _) => {}
                     ("generic_plan", _) => is_generic = on,

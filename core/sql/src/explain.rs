@@ -92,7 +92,7 @@ fn statement_lines(
         None => printer.tree(&plan.root, 0, 0, Some(plan)),
         Some((word, table)) => {
             let cost = plan.root.cost_estimate;
-            let figures = Figures { start: cost, total: cost, rows: 0.0, width: 0, actual: None };
+            let figures = Figures { start: cost, total: cost, rows: 0.0, width: 0, actual: None, time: None };
             let properties = vec![
                 ("Node Type", "ModifyTable".to_owned()),
                 ("Operation", word.to_owned()),
@@ -240,7 +240,8 @@ impl<'a> Printer<'a> {
         let (total, rows) = (shown.outer.cost_estimate, shown.outer.row_estimate.round().max(0.0));
         let start = start_cost(shown.node).min(total);
         let actual = self.metrics.map(|metrics| (rows_given(metrics, shown.outer_number), 1));
-        Figures { start, total, rows, width: row_width(&shown.outer.fields), actual }
+        let time = self.metrics.and_then(|metrics| metrics.node(shown.top_number).time);
+        Figures { start, total, rows, width: row_width(&shown.outer.fields), actual, time }
     }
 
     /// What PostgreSQL's JSON calls the node.
@@ -557,7 +558,9 @@ impl<'a> Printer<'a> {
         });
         let properties = self.index_properties("Index Scan", table, *index, false, shown.number);
         let width = row_width(&shown.node.fields).saturating_sub(row_width(&outer.fields));
-        self.node(depth, head, properties, Figures { start: 0.0, total: each, rows, width, actual });
+        // The join does its lookups itself, so their time is part of its own.
+        let figures = Figures { start: 0.0, total: each, rows, width, actual, time: None };
+        self.node(depth, head, properties, figures);
         let names = self.key_columns(table, *index, shown.number);
         let outer_names = self.names(outer, shown.number + 1);
         let texts: Vec<String> = names

@@ -1,4 +1,4 @@
-//! EXPLAIN, with its options ANALYZE, SUMMARY and WHY.
+//! EXPLAIN, with its options ANALYZE, TIMING, SUMMARY and WHY.
 
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
@@ -7,6 +7,7 @@ use crate::statement::run::{self, Running};
 use crate::statement::{bind, control};
 use orrery_base::{Error, Result};
 use orrery_exec::Query;
+use orrery_exec::metrics::Metrics;
 use orrery_expr::functions::EvalContext;
 use orrery_parse::{ast, shift};
 use orrery_plan::Statement;
@@ -74,7 +75,7 @@ pub(crate) async fn explain(
         running.cx.yield_now().await;
         let (store, started) = (running.session.db.store.clone(), running.cx.now());
         let loaded = store.stats().pool.load_count;
-        let metrics = run_for_metrics(running, planned, &ready, &params).await?;
+        let metrics = run_for_metrics(running, options, planned, &ready, &params).await?;
         let page_reads = store.stats().pool.load_count - loaded;
         running.cx.yield_now().await;
         let millis = running.cx.now().saturating_sub(started) as f64 / 1000.0;
@@ -123,11 +124,15 @@ async fn plan(
 
 async fn run_for_metrics(
     running: &mut Running<'_>,
+    options: ast::ExplainOptions,
     statement: &Statement,
     ready: &Ready,
     params: &[Datum],
 ) -> Result<orrery_exec::RunMetrics> {
-    let context = running.context(&ready.catalog, run::param_types(statement), params)?.with_metrics();
+    // A host that gives no clock, as a simulation, gets no times.
+    let clock = running.session.db.clock.get().filter(|_| options.timing);
+    let metrics = clock.cloned().map_or_else(Metrics::default, Metrics::timed);
+    let context = running.context(&ready.catalog, run::param_types(statement), params)?.with_metrics(metrics);
     if let Statement::Query(plan) = statement {
         let mut query = Query::open(plan.clone(), context.clone());
         while running.serve_calls(&context, query.next(running.cx)).await?.is_some() {}

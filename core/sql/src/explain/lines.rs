@@ -1,5 +1,6 @@
 //! What EXPLAIN prints, before it is a text or JSON: nodes, their details, and what subplans are for.
 
+use orrery_exec::metrics::NodeTime;
 use orrery_parse::ast::ExplainFormat;
 use orrery_types::json::{self, Node, Value};
 use orrery_types::names::shown;
@@ -30,6 +31,8 @@ pub(super) struct Figures {
     pub(super) width: usize,
     /// Rows of a loop, and loops.
     pub(super) actual: Option<(u64, u64)>,
+    /// With the option TIMING, unless the node has no operator of its own.
+    pub(super) time: Option<NodeTime>,
 }
 
 /// As a text.
@@ -60,9 +63,12 @@ impl Figures {
         }
         if let Some((rows, loops)) = self.actual {
             let gap = if with_costs { " " } else { "  " };
+            let time = self.time.map_or_else(String::new, |time| {
+                format!("time={}..{} ", millis(time.first_row_micros), millis(time.total_micros))
+            });
             text.push_str(&match loops {
                 0 => format!("{gap}(never executed)"),
-                loops => format!("{gap}(actual rows={rows} loops={loops})"),
+                loops => format!("{gap}(actual {time}rows={rows} loops={loops})"),
             });
         }
         text
@@ -76,11 +82,19 @@ impl Figures {
             push("Plan Rows", format!("{:.0}", self.rows));
             push("Plan Width", self.width.to_string());
         }
+        if let Some(time) = self.time {
+            push("Actual Startup Time", millis(time.first_row_micros));
+            push("Actual Total Time", millis(time.total_micros));
+        }
         if let Some((rows, loops)) = self.actual {
             push("Actual Rows", rows.to_string());
             push("Actual Loops", loops.to_string());
         }
     }
+}
+
+fn millis(micros: u64) -> String {
+    format!("{:.3}", micros as f64 / 1000.0)
 }
 
 /// As one of PostgreSQL's structured formats. `summary`: members beside the plan.

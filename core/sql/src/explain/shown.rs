@@ -11,13 +11,22 @@ pub(super) struct Shown<'p> {
     /// The outermost of the nodes taken in: its estimates count.
     pub(super) outer: &'p PlanNode,
     pub(super) outer_number: usize,
+    /// The number of `outer`, even if a filter below it counts the rows. Its time includes all that is taken in.
+    pub(super) top_number: usize,
     /// A filter taken in.
     pub(super) filter: Option<&'p Expr>,
 }
 
 /// Goes down through projections and one filter to what prints.
 pub(super) fn take_in(outer: &PlanNode, outer_number: usize) -> Shown<'_> {
-    let mut shown = Shown { node: outer, number: outer_number, outer, outer_number, filter: None };
+    let mut shown = Shown {
+        node: outer,
+        number: outer_number,
+        outer,
+        outer_number,
+        top_number: outer_number,
+        filter: None,
+    };
     loop {
         match &shown.node.op {
             Op::Project { input, .. } => {
