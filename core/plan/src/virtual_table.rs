@@ -196,6 +196,7 @@ pub enum TuningView {
     Alerts,
     Decisions,
     Forecasts,
+    Gains,
     HotStatements,
     Indexes,
     MetricsHistory,

@@ -240,5 +240,9 @@ fn they_are_read_only_relations_of_a_schema() {
     assert_eq!(value(&mut connection, "select 'orrery.memory'::regclass::text"), "orrery.memory");
     connection.run("create view busy as select name from orrery.memory where used_bytes > 0").unwrap();
     assert!(!lines(&mut connection, "select * from busy").is_empty());
-    assert_eq!(orrerydb::system_views().len(), 32);
+    for view in orrerydb::system_views() {
+        let statement = connection.prepare(&format!("select * from {}", view.name)).unwrap();
+        drop(statement);
+    }
+    assert!(orrerydb::system_views().iter().any(|view| view.name == "orrery.jobs"));
 }

@@ -92,7 +92,7 @@ pub fn describe_system_views() -> Vec<TableDescription> {
         default: None,
         identity: None,
     };
-    let of_orrery = system::system_views().filter(|it| it.schema == SYSTEM_VIEW_SCHEMA);
+    let of_orrery = system::all_system_views().filter(|view| view.schema == SYSTEM_VIEW_SCHEMA);
     let all = of_orrery.map(|it| TableDescription {
         name: format!("{SYSTEM_VIEW_SCHEMA}.{}", it.name),
         columns: it.columns.iter().map(column).collect(),

@@ -148,10 +148,15 @@ impl Decision {
         self.question.alternatives.get(self.chosen).map_or("", |it| &it.name)
     }
 
+    /// Of a question with two alternatives, the second is to keep an index, to go back to a plan, or to make a change.
+    pub(super) fn has_chosen_second(&self) -> bool {
+        self.chosen == 1
+    }
+
     pub(super) fn kind(&self) -> &'static str {
         match (self.question.rule, &self.undo) {
             (Rule::BuildIndex, _) => "create index",
-            (Rule::KeepIndex, _) if self.chosen == 1 => "keep index",
+            (Rule::KeepIndex, _) if self.has_chosen_second() => "keep index",
             (Rule::KeepIndex | Rule::UnusedIndex, _) | (Rule::Forced, Undo::Run(..)) => "drop index",
             (Rule::FasterPlan, _) => "guard",
             (Rule::TriedPlan, _) => "trial",

@@ -85,7 +85,7 @@ impl Alarm {
 #[derive(Clone)]
 pub(super) struct Trial {
     pub(super) index: String,
-    decision: u64,
+    pub(super) decision: u64,
     built: Micros,
     pub(super) effects: Vec<Effect>,
     upkeep_micros: u64,

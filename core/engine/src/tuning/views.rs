@@ -3,7 +3,7 @@
 
 use super::decisions::Decision;
 use super::own_indexes::drop_statement;
-use super::{Tuner, advisor};
+use super::{Tuner, advisor, gains, summaries};
 use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
 use crate::state::settings::tuning::{Feature, Overrides, Switches};
@@ -23,6 +23,7 @@ use orrery_types::catalog::{Catalog, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value};
 use orrery_types::names;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A statement is slow from this 95th percentile on.
@@ -54,7 +55,8 @@ pub(super) async fn rows(
         TuningView::Forecasts => Box::pin(tuner.forecast_rows(db, cx)).await?,
         TuningView::MetricsHistory => Box::pin(tuner.history_rows(db, cx)).await?,
         TuningView::TunedSettings => tuner.setting_rows(&db.store),
-        TuningView::Decisions => tuner.state().decisions.all.iter().map(decision).collect(),
+        TuningView::Decisions => decisions(tuner),
+        TuningView::Gains => gains::all(tuner).into_iter().map(gain).collect(),
         TuningView::HotStatements => hot(log(tuner)),
         TuningView::Indexes => indexes(tuner, db, &*catalog_cache::newest(db, cx).await?),
         TuningView::PlanSamples => samples(tuner),
@@ -232,6 +234,33 @@ fn indexes(tuner: &Tuner, db: &DatabaseState, catalog: &Catalog) -> ViewRows {
         }
     }
     rows
+}
+
+fn decisions(tuner: &Tuner) -> ViewRows {
+    let texts =
+        BTreeMap::from_iter(tuner.statements.list().iter().map(|logged| (logged.id, logged.text.clone())));
+    let row = |made: &Decision| {
+        let statement = summaries::statement_id(made).and_then(|id| texts.get(&id));
+        let mut row = decision(made);
+        row.push(text(summaries::summary(made)));
+        row.push(statement.map_or(Datum::Null, |statement| text(&**statement)));
+        row.push(Datum::Bool(summaries::is_routine(made)));
+        row
+    };
+    tuner.state().decisions.all.iter().map(row).collect()
+}
+
+fn gain(gain: gains::Gain) -> Vec<Datum> {
+    let saved_ms = gain.saved_micros() / 1000.0;
+    vec![
+        int(gain.statement.id),
+        text(&*gain.statement.text),
+        optional_time(Some(gain.before_micros)),
+        optional_time(Some(gain.now_micros)),
+        int(gain.calls),
+        Datum::Float8(saved_ms),
+        array(SqlType::Int8, gain.decisions.into_iter().map(int)),
+    ]
 }
 
 fn decision(it: &Decision) -> Vec<Datum> {

@@ -69,10 +69,10 @@ pub use routines::{function_definition, path, type_text};
 pub use settings::missing_setting;
 use std::sync::Arc;
 pub use support_functions::{operator_identity, operator_name};
-pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
+pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, all_system_views, system_view, system_views};
 pub use texts::{
-    Written, handles_large_objects, is_written, runs_as_superuser, runs_as_table_owner, written_functions,
-    written_relation, yields_to_users,
+    Written, all_written, handles_large_objects, is_written, runs_as_superuser, runs_as_table_owner,
+    written_functions, written_relation, yields_to_users,
 };
 pub use time_series::shows_chunks;
 pub use types::{

@@ -302,15 +302,17 @@ pub static SEQUENCE_POSITIONS: SystemView = SystemView {
     row_estimate: 10.0,
 };
 
-/// All of them. Their order gives them their numbers, so new ones go to the end.
+/// Those that have a number. Their order gives them their numbers, so new ones go to the end.
 pub fn system_views() -> impl Iterator<Item = &'static SystemView> {
     SYSTEM_VIEWS.iter().chain(super::tuning::VIEWS)
 }
 
+/// All of them, in `orrery` and in `pg_catalog`.
+pub fn all_system_views() -> impl Iterator<Item = &'static SystemView> {
+    system_views().chain(super::activity::VIEWS).chain(super::audit::VIEWS)
+}
+
 /// The relation of this name.
 pub fn system_view(schema: &str, name: &str) -> Option<&'static SystemView> {
-    system_views()
-        .chain(super::activity::VIEWS)
-        .chain(super::audit::VIEWS)
-        .find(|it| it.schema == schema && it.name == name)
+    all_system_views().find(|view| view.schema == schema && view.name == name)
 }

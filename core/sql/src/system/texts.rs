@@ -74,7 +74,7 @@ fn is_definer(id: u32) -> bool {
 /// All of them by what they are and their names in full: `VIEW pg_catalog.pg_class`.
 static BY_NAME: LazyLock<BTreeMap<&'static str, Vec<Written>>> = LazyLock::new(|| {
     let mut by_name: BTreeMap<&'static str, Vec<Written>> = BTreeMap::new();
-    for written in all() {
+    for written in all_written() {
         let words = written.statement.strip_prefix("CREATE ").unwrap_or_default();
         let kind = words.find(' ').map_or(0, |end| end + 1);
         let end = words[kind..].find([' ', '(']).map_or(words.len(), |end| kind + end);
@@ -87,7 +87,8 @@ fn found(kind: &str, schema: &str, name: &str) -> &'static [Written] {
     BY_NAME.get(format!("{kind} {schema}.{name}").as_str()).map_or(&[], Vec::as_slice)
 }
 
-fn all() -> impl Iterator<Item = Written> {
+/// All of them, in the order of their files.
+pub fn all_written() -> impl Iterator<Item = Written> {
     let mut begin = 0;
     std::iter::from_fn(move || {
         let rest = &TEXT[begin..];
@@ -122,7 +123,7 @@ mod tests {
     #[test]
     fn every_statement_can_be_read() {
         let mut count = 0;
-        for Written { id, statement } in all() {
+        for Written { id, statement } in all_written() {
             let parsed =
                 orrery_parse::statements(statement).unwrap_or_else(|error| panic!("{error}: {statement}"));
             let [parsed] = parsed.as_slice() else { panic!("{statement}") };

@@ -50,6 +50,9 @@ pub(super) static VIEWS: &[SystemView] = &[
             ("measured_ms", Float8),
             ("known", Json),
             ("alternatives", Json),
+            ("summary", TEXT),
+            ("statement", TEXT),
+            ("is_routine", BOOL),
         ],
     ),
     view(
@@ -188,5 +191,18 @@ pub(super) static VIEWS: &[SystemView] = &[
         TuningView::TunedSettings,
         "tuned_settings",
         &[("name", TEXT), ("value", TEXT), ("initial", TEXT), ("state", TEXT)],
+    ),
+    view(
+        TuningView::Gains,
+        "gains",
+        &[
+            ("id", Int8),
+            ("statement", TEXT),
+            ("before_ms", Float8),
+            ("now_ms", Float8),
+            ("calls", Int8),
+            ("saved_ms", Float8),
+            ("decisions", array_of(Int8)),
+        ],
     ),
 ];

@@ -13,6 +13,7 @@ mod result_cache;
 mod retention;
 mod schema_advice;
 mod shard_advice;
+mod summaries;
 mod trials;
 
 use orrerydb::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult, FileId};

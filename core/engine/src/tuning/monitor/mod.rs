@@ -20,6 +20,8 @@ mod series;
 mod warm_plans;
 mod warm_up;
 
+pub(super) use quiet_hours::BACKUP;
+
 use super::Tuner;
 use crate::state::database::DatabaseState;
 use crate::state::jobs::Job;

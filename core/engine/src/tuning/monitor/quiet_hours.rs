@@ -16,7 +16,7 @@ use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_learn::forecast::DAY_HOURS;
 use std::collections::BTreeMap;
 
-const BACKUP: &str = "base backup";
+pub(in crate::tuning) const BACKUP: &str = "base backup";
 /// The assumed speed of a base backup: 50 MB a second.
 const BACKUP_BYTES_PER_MICRO: u64 = 50;
 /// For this long after its time a job is not postponed again.

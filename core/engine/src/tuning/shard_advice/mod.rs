@@ -1,4 +1,4 @@
-//! `orrery.shard_advice` (`docs/operating/shard-advice.md`): shard keys under which the sampled transactions stay in one shard.
+//! `orrery.shard_advice` (`docs/operating/sharding.md`): shard keys under which the sampled transactions stay in one shard.
 //!
 //! Different values of a key count as different shards, so the share does not depend on how many shards there will be. As in schema
 //! advice, only columns that the viewer may read are judged, and no value is quoted.
