@@ -34,6 +34,7 @@ mod many_partitions;
 mod mixed;
 mod online_index;
 mod queries_as_views;
+mod reference;
 mod roles;
 mod routines;
 mod rows_read;

@@ -90,7 +90,8 @@ static ENTRIES: &[SetFunction] = &[
     }),
 ];
 
-fn all() -> impl Iterator<Item = &'static SetFunction> {
+/// Every signature. A function with several columns has one for each.
+pub fn all() -> impl Iterator<Item = &'static SetFunction> {
     ENTRIES
         .iter()
         .chain(super::regexps::SETS)

@@ -1,4 +1,4 @@
-//! Which leaves of a tree hold rows, and which hold columns (`docs/concepts/columns.md`).
+//! Which leaves of a tree hold rows, and which hold columns (`docs/concepts/storage.md`).
 //!
 //! Encoding a row costs about as much as [`SCANS_PER_REWRITE`] scans of it save. So under [`Layout::Auto`] scans earn *credit*, which pays for
 //! rewriting column leaves that change, and a table's row leaves are converted once scans have wasted on them what that costs.

@@ -1,4 +1,4 @@
-//! Change streams and live queries, in the one form that the bindings and HTTP deliver (docs/guides/streams.md).
+//! Change streams and live queries, in the one form that the bindings and HTTP deliver (docs/guides/changes.md).
 //!
 //! A subscription is pulled. Between two calls it holds no lock, no snapshot and no queue, so a slow consumer costs no memory.
 

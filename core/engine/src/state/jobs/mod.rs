@@ -1,4 +1,4 @@
-//! The runner of the engine's background jobs (`docs/operating/jobs.md`). A job says when it is due and does one round of work. The runner
+//! The runner of the engine's background jobs (`docs/operating/monitoring.md`). A job says when it is due and does one round of work. The runner
 //! records each outcome, and pauses a job that fails.
 
 pub(crate) mod owner_session;

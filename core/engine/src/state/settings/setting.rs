@@ -192,7 +192,7 @@ impl Setting {
     pub(super) const fn ignored(name: &'static str, default: &'static str) -> Setting {
         let kind = if matches!(default.as_bytes(), b"on" | b"off") { Kind::Bool } else { Kind::Text };
         let row = Setting::new(name, default, kind).set(set_ignored);
-        row.about(PLANNER, "Accepted for compatibility with PostgreSQL; it has no effect.")
+        row.about(WITHOUT_EFFECT, "Accepted for compatibility with PostgreSQL; it has no effect.")
     }
 
     /// An [`ignored`](Setting::ignored) text.
@@ -205,7 +205,7 @@ impl Setting {
 
     /// One of PostgreSQL's settings whose other values are not built.
     pub(super) const fn only(name: &'static str, value: &'static str) -> Setting {
-        Setting::ignored(name, value).set(set_only).about(CLIENT, "It has one value here.")
+        Setting::ignored(name, value).set(set_only).about(PRESET, "It has one value here.")
     }
 
     /// An [`ignored`](Setting::ignored) number with PostgreSQL's bounds.
@@ -229,7 +229,7 @@ impl Setting {
     /// stored and shown.
     pub(super) const fn word(name: &'static str, words: &'static [&'static str]) -> Setting {
         let row = Setting::new(name, words[0], Kind::Enum(words)).set(set_word);
-        row.about(CLIENT, "Accepted for compatibility with PostgreSQL; it has no effect.")
+        row.about(WITHOUT_EFFECT, "Accepted for compatibility with PostgreSQL; it has no effect.")
     }
 
     /// A memory budget of the store.
@@ -282,8 +282,8 @@ impl Setting {
 }
 
 pub(super) const CLIENT: &str = "Client Connection Defaults / Statement Behavior";
-pub(super) const PLANNER: &str = "Query Tuning / Planner Method Configuration";
 pub(super) const PRESET: &str = "Preset Options";
+const WITHOUT_EFFECT: &str = "Version and Platform Compatibility / Other Platforms and Clients";
 
 pub(super) fn text(value: impl Into<String>) -> Option<Value> {
     Some(Value::Text(value.into()))

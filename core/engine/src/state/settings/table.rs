@@ -1,5 +1,4 @@
-//! The table of all settings, one row each. `docs/reference/configuration.md` lists the same settings, and a test
-//! compares the two.
+//! The table of all settings, one row each. `docs/reference/settings.md` is generated from it.
 
 use super::OnChangedRow;
 use super::Settings;
@@ -7,8 +6,7 @@ use super::setting::Context::{Session, Unlisted};
 use super::setting::Kind::{Bool, Enum, Integer, Kilobytes, Milliseconds, Real, Text};
 use super::setting::set_override;
 use super::setting::{
-    Assignment, CLIENT, PLANNER, PRESET, Setting, Value, set_fixed, set_ignored, set_word, stored_text,
-    switch, text,
+    Assignment, CLIENT, PRESET, Setting, Value, set_fixed, set_ignored, set_word, stored_text, switch, text,
 };
 use super::tuning::{Feature, MODES, MonitorPart, TuningSetting};
 use super::values::{self, boolean, bytes, invalid, milliseconds};
@@ -43,10 +41,13 @@ pub(crate) fn listed() -> Vec<&'static Setting> {
     listed
 }
 
+const CONNECTIONS: &str = "Connections and Authentication / Connection Settings";
 const LOCALE: &str = "Client Connection Defaults / Locale and Formatting";
 const LOCKS: &str = "Lock Management";
 const LOGGING: &str = "Reporting and Logging / What to Log";
 const MEMORY: &str = "Resource Usage / Memory";
+const PLANNER: &str = "Query Tuning / Planner Method Configuration";
+const SEARCH: &str = "Query Tuning / Text and Vector Search";
 const TUNING: &str = "Query Tuning / Self-Tuning";
 const VERSIONS: &str = "Version and Platform Compatibility / Previous PostgreSQL Versions";
 
@@ -75,11 +76,15 @@ static TABLE: &[Setting] = &[
         .set(|s, to| to.parse(boolean).map(|on| s.set_read_only(on)))
         .show(|it| switch(it.session.read_only)),
     Setting::new("orrery.read_only", "off", Bool)
-        .about(CLIENT, "Whether all later transactions are read-only. It cannot be turned off.")
+        .about(
+            CLIENT,
+            "Makes all later transactions of the session read-only, and refuses ALTER SYSTEM, CHECKPOINT \
+             and the tuning commands. It cannot be turned off.",
+        )
         .set(|s, to| to.parse(boolean).and_then(|on| s.set_stays_read_only(on)))
         .show(|it| switch(it.session.stays_read_only)),
     Setting::new(Settings::SANDBOX, "off", Enum(super::sandbox::Sandbox::NAMES))
-        .about(CLIENT, "Refuses files, or everything but queries. It cannot be lowered.")
+        .about(CLIENT, "Refuses the use of files, or everything but queries. It cannot be lowered.")
         .set(|s, to| s.set_sandbox(to.value()))
         .show(|it| text(it.session.sandbox.name())),
     Setting::new("default_transaction_deferrable", "off", Bool)
@@ -87,7 +92,11 @@ static TABLE: &[Setting] = &[
         .set(|s, to| to.parse(boolean).map(|on| s.deferrable = on))
         .show(|it| switch(it.session.deferrable)),
     Setting::word(Settings::REPLICATION_ROLE, &["origin", "replica", "local"])
-        .about(CLIENT, "With replica, a superuser's changes skip foreign keys.")
+        .about(
+            CLIENT,
+            "With replica, foreign keys are neither checked nor acted on, and only triggers with ENABLE \
+             REPLICA or ENABLE ALWAYS fire.",
+        )
         .set(|s, to| {
             set_word(s, to).map(|()| {
                 s.is_replica = to.value().eq_ignore_ascii_case("replica");
@@ -95,11 +104,11 @@ static TABLE: &[Setting] = &[
             })
         }),
     Setting::new("statement_timeout", "0", Milliseconds)
-        .about(CLIENT, "How long a statement may run; 0: no limit.")
+        .about(CLIENT, "How long a statement may run. 0 means no limit.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.statement_timeout_ms = ms))
         .show(|it| Some(Value::Milliseconds(it.session.statement_timeout_ms))),
     Setting::new("lock_timeout", "0", Milliseconds)
-        .about(CLIENT, "How long a statement waits for a lock; 0: no limit.")
+        .about(LOCKS, "How long a statement waits for a lock. 0 means no limit.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.lock_timeout_ms = ms))
         .show(|it| Some(Value::Milliseconds(it.session.lock_timeout_ms))),
     Setting::new("deadlock_timeout", "1s", Milliseconds)
@@ -123,24 +132,36 @@ static TABLE: &[Setting] = &[
         .show(|it| text(it.session.durability.unwrap_or(it.db?.store.durability()).to_string())),
     // Memory.
     Setting::new("work_mem", "64MB", Kilobytes)
-        .about(MEMORY, "The memory of a statement's sorts and hash tables before they spill to disk.")
+        .about(
+            MEMORY,
+            "The memory of a statement's sorts and hash tables before they spill to disk. In a database \
+             with less than 512 MB, the default acts as an eighth of its memory, but at least 16 MB.",
+        )
         .set(|s, to| to.parse(bytes).map(|bytes| s.work_memory_bytes = bytes))
         .show(|it| Some(Value::Bytes(it.session.work_memory_bytes as u64))),
     Setting::new("temp_file_limit", "-1", Kilobytes)
-        .about(MEMORY, "The size of all temporary files of a session; -1: no limit.")
+        .about(MEMORY, "The size of all temporary files of a session. -1 means no limit.")
         .set(set_temp_file_limit)
         .show(|it| it.session.temp_file_limit_bytes.map(Value::Bytes).or_else(|| text("-1"))),
-    Setting::budget("memory.pool", Store::set_pool_budget).about(MEMORY, "The size of the buffer pool."),
-    Setting::budget("memory.memtables", Store::set_memtable_budget)
-        .about(MEMORY, "The size of the memtables at which a checkpoint starts."),
+    Setting::budget("memory.pool", Store::set_pool_budget)
+        .about(MEMORY, "The size of the buffer pool. A change lasts until the database closes."),
+    Setting::budget("memory.memtables", Store::set_memtable_budget).about(
+        MEMORY,
+        "The size of the memtables at which a checkpoint starts. A change lasts until the database \
+             closes.",
+    ),
     // Logical replication.
     Setting::slot_limit("max_slot_wal_keep_size", "1GB")
-        .about(REPLICATION, "How far a slot may fall behind before it is lost; -1: no limit."),
+        .about(REPLICATION, "How far a slot may fall behind before it is lost. -1 means no limit."),
     Setting::number("wal_sender_timeout", "1min", Milliseconds, (0.0, i32::MAX as f64))
-        .about(REPLICATION, "How long a subscriber may stay silent; 0: no limit."),
+        .about(REPLICATION, "How long a subscriber may stay silent. 0 means no limit."),
     Setting::preset("wal_level", "logical").about(REPLICATION, "Logical replication is always available."),
-    Setting::preset("max_replication_slots", "64").kind(Integer).about(REPLICATION, "Slots per database."),
-    Setting::preset("max_wal_senders", "64").kind(Integer).about(REPLICATION, "One for each slot."),
+    Setting::preset("max_replication_slots", "64")
+        .kind(Integer)
+        .about(REPLICATION, "How many slots a database may have."),
+    Setting::preset("max_wal_senders", "64")
+        .kind(Integer)
+        .about(REPLICATION, "There is one sender for each slot."),
     Setting::preset("data_directory_mode", "0700").about(PRESET, "pg_recvlogical asks for it."),
     // Names and roles.
     Setting::new("search_path", SEARCH_PATH, Text)
@@ -170,7 +191,10 @@ static TABLE: &[Setting] = &[
         .set(|s, to| to.parse(boolean).map(|on| s.trusts_bodies = !on))
         .show(|it| switch(!it.session.trusts_bodies)),
     Setting::new("orrery.legacy_partition_hash", "off", Bool)
-        .about(CLIENT, "Whether new tables choose hash partitions as formats before 12 did.")
+        .about(
+            VERSIONS,
+            "Whether new tables choose hash partitions as formats before 12 did, which their dumps need.",
+        )
         .set(|settings, to| to.parse(boolean).map(|on| settings.legacy_partition_hash = on))
         .show(|shown| switch(shown.session.legacy_partition_hash)),
     Setting::new("orrery.postgres_version", "15", Enum(PostgresVersion::NAMES))
@@ -186,7 +210,7 @@ static TABLE: &[Setting] = &[
         .show(|reading| text(&reading.session.system_user)),
     // Text search.
     Setting::new("default_text_search_config", "pg_catalog.english", Text)
-        .about(LOCALE, "The configuration of text search functions that are given none.")
+        .about(SEARCH, "The configuration of text search functions that are given none.")
         .set(|s, to| {
             s.assumed.text_search = to.given.map(|it| text_search::setting_value(it).into());
             Ok(())
@@ -194,20 +218,24 @@ static TABLE: &[Setting] = &[
         .show(|it| text(it.session.assumed.text_search.as_deref().unwrap_or("pg_catalog.english"))),
     Setting::number("orrery.vector_recall", "0.95", Real, (0.0, 1.0))
         .about(
-            PLANNER,
-            "The share of the nearest rows that a vector index is to find; 1: all searches are exact.",
+            SEARCH,
+            "The share of the nearest rows that a vector index is to find. 1 makes all searches exact.",
         )
         .set(|s, to| {
             set_override(s, to).and_then(|_| to.parse(values::fraction)).map(|it| s.vectors.recall = it)
         }),
     Setting::number("hnsw.ef_search", "40", Integer, (1.0, 1000.0))
-        .about(PLANNER, "If set, the effort of an HNSW search, in place of the measured one.")
+        .about(SEARCH, "If set, the effort of an HNSW search, in place of the measured one.")
         .set(|s, to| set_override(s, to).map(|it| s.vectors.ef_search = it)),
     Setting::number("ivfflat.probes", "1", Integer, (1.0, 32_768.0))
-        .about(PLANNER, "If set, the lists that a search reads, in place of the measured number.")
+        .about(SEARCH, "If set, the lists that a search reads, in place of the measured number.")
         .set(|s, to| set_override(s, to).map(|it| s.vectors.probes = it)),
     Setting::number("maintenance_work_mem", "64MB", Kilobytes, (1024.0, INT_MAX))
-        .about(MEMORY, "If set, a limit on the memory for building a vector index.")
+        .about(
+            MEMORY,
+            "If set, a limit on the memory for building a vector index. Otherwise that is an eighth of \
+             the database's memory, up to 1 GB.",
+        )
         .set(|s, to| {
             set_override(s, to).map(|it| s.vectors.build_bytes = it.map(|it| it.saturating_mul(1024)))
         }),
@@ -217,27 +245,31 @@ static TABLE: &[Setting] = &[
     Setting::number("hnsw.scan_mem_multiplier", "1", Real, (1.0, 1000.0)),
     Setting::number("ivfflat.max_probes", "32768", Integer, (1.0, 32_768.0)),
     Setting::new("pg_trgm.similarity_threshold", "0.3", Real)
-        .about(CLIENT, "The least similarity for the operator %.")
+        .about(SEARCH, "The least similarity for the operator %.")
         .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::Whole, it)))
         .show(|it| text(it.session.format.thresholds.get(Similarity::Whole).to_string())),
     Setting::new("pg_trgm.word_similarity_threshold", "0.6", Real)
-        .about(CLIENT, "The least similarity for the operator <%.")
+        .about(SEARCH, "The least similarity for the operator <%.")
         .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::Word, it)))
         .show(|it| text(it.session.format.thresholds.get(Similarity::Word).to_string())),
     Setting::new("pg_trgm.strict_word_similarity_threshold", "0.5", Real)
-        .about(CLIENT, "The least similarity for the operator <<%.")
+        .about(SEARCH, "The least similarity for the operator <<%.")
         .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::StrictWord, it)))
         .show(|it| text(it.session.format.thresholds.get(Similarity::StrictWord).to_string())),
     // Formats of values.
     Setting::new("timezone", "UTC", Text)
-        .about(LOCALE, "The session's time zone.")
+        .about(LOCALE, "The session's time zone, as an IANA name or an offset.")
         .set(|s, to| {
             s.format.zone = to.given.map_or(Ok(Zone::default()), |it| values::time_zone(to.name, it))?;
             Ok(())
         })
         .show(|it| text(it.session.format.zone.name())),
     Setting::new("datestyle", "ISO, MDY", Text)
-        .about(LOCALE, "How dates are written and read.")
+        .about(
+            LOCALE,
+            "How dates are written and read: a style (ISO, SQL, Postgres or German) and an order of \
+             fields (MDY, DMY or YMD).",
+        )
         .set(|s, to| values::date_style(&mut s.format, to.value()))
         .show(|it| text(values::date_style_name(it.session.format))),
     Setting::new("intervalstyle", "postgres", Enum(INTERVAL_STYLES))
@@ -245,37 +277,50 @@ static TABLE: &[Setting] = &[
         .set(|s, to| to.parse(values::interval_style).map(|style| s.format.interval_style = style))
         .show(|it| text(values::interval_style_name(it.session.format.interval_style))),
     Setting::new("extra_float_digits", "1", Integer)
-        .about(LOCALE, "How many digits floats are written with.")
+        .about(
+            LOCALE,
+            "From -15 to 3. Above 0, a float is written as the shortest text that reads back exactly.",
+        )
         .set(|s, to| to.parse(values::float_digits).map(|digits| s.format.extra_float_digits = digits))
         .show(|it| text(it.session.format.extra_float_digits.to_string())),
     Setting::new("bytea_output", "hex", Enum(&["escape", "hex"]))
-        .about(CLIENT, "How bytea values are written.")
+        .about(LOCALE, "How bytea values are written.")
         .set(|s, to| to.parse(values::bytea_escapes).map(|escapes| s.format.escapes_bytea = escapes))
         .show(|it| text(if it.session.format.escapes_bytea { "escape" } else { "hex" })),
     // The connection. Only a server acts on these.
     Setting::new("application_name", "", Text)
-        .about(LOGGING, "The client's name in pg_stat_activity.")
+        .about(CONNECTIONS, "The client's name in pg_stat_activity.")
         .set(|s, to| {
             to.value().clone_into(&mut s.application_name);
             Ok(())
         })
         .show(|it| text(&it.session.application_name)),
     Setting::new("client_encoding", "UTF8", Text)
-        .about(LOCALE, "The client's encoding.")
+        .about(CONNECTIONS, "The encoding of the client's texts.")
         .set(set_client_encoding),
     Setting::word("client_min_messages", MESSAGE_LEVELS)
-        .about(CLIENT, "The lowest severity of the notices that a server sends."),
+        .about(CONNECTIONS, "The lowest severity of the notices that a server sends."),
     Setting::fixed("idle_in_transaction_session_timeout", "0")
-        .about(PRESET, "How long a server's client may idle in a transaction; 0: no limit.")
+        .context(Session)
+        .about(CONNECTIONS, "How long a server's client may idle in a transaction. 0 means no limit.")
         .set(|s, to| set_idle_timeout(s, to, |s| &mut s.idle_in_transaction_timeout_ms)),
     Setting::fixed("idle_session_timeout", "0")
-        .about(PRESET, "How long a server's client may idle outside a transaction; 0: no limit.")
+        .context(Session)
+        .about(CONNECTIONS, "How long a server's client may idle outside a transaction. 0 means no limit.")
         .set(|s, to| set_idle_timeout(s, to, |s| &mut s.idle_session_timeout_ms)),
     Setting::fixed("client_connection_check_interval", "0")
-        .about(PRESET, "How often a server checks during a statement that its client is there; 0: never.")
+        .context(Session)
+        .about(
+            CONNECTIONS,
+            "How often a server checks during a statement that its client is there. 0 means never.",
+        )
         .set(|s, to| set_idle_timeout(s, to, |s| &mut s.connection_check_ms)),
     Setting::ignored("log_min_duration_statement", "-1")
-        .about(PLANNER, "A server logs the statements that take at least this long; -1: none.")
+        .about(
+            LOGGING,
+            "A server logs the statements that take at least this long, without their literals. -1 logs \
+             none.",
+        )
         .set(set_slow_statement_threshold),
     // The planner.
     Setting::new("enable_hashagg", "on", Bool)
@@ -315,7 +360,7 @@ static TABLE: &[Setting] = &[
         .set(|settings, to| to.parse(boolean).map(|on| settings.methods.inline_functions = on))
         .show(|shown| switch(shown.session.methods.inline_functions)),
     Setting::number("max_parallel_workers_per_gather", "2", Integer, (0.0, 1024.0))
-        .about(PLANNER, "0: a query runs on one thread. Otherwise it may use all cores.")
+        .about(PLANNER, "With 0, a query runs on one thread. Otherwise it may use all cores.")
         .set(super::setting::set_parallel_workers),
     Setting::new("orrery.plan_for_many", "off", Bool)
         .about(PLANNER, "For tests: whether optimizations for large inputs also apply to small ones.")
@@ -328,7 +373,11 @@ static TABLE: &[Setting] = &[
         })
         .show(|shown| text(OnChangedRow::NAMES[shown.session.on_changed_row as usize])),
     Setting::new("orrery.executor", "auto", Enum(EXECUTORS))
-        .about(PLANNER, "For tests: which executor runs the plans that both can run.")
+        .about(
+            PLANNER,
+            "For tests: auto runs plans that expect few rows a row at a time, row does so wherever it \
+             can, and batch never does.",
+        )
         .set(|s, to| {
             to.one_of(EXECUTORS)
                 .map(|at| s.executor = [ExecutorChoice::Auto, ExecutorChoice::Row, ExecutorChoice::Batch][at])
@@ -350,7 +399,11 @@ static TABLE: &[Setting] = &[
         .set(|s, to| to.parse(milliseconds).map(|ms| s.result_cache_ttl_ms = ms))
         .show(|it| Some(Value::Milliseconds(it.session.result_cache_ttl_ms))),
     Setting::new("plan_cache_mode", "auto", Enum(PLAN_CACHE_MODES))
-        .about(PLANNER, "Whether the planner sees the values of parameters.")
+        .about(
+            PLANNER,
+            "Whether the planner sees the values of parameters. With auto it keeps up to 16 plans for a \
+             statement whose best plan depends on them.",
+        )
         .set(|s, to| {
             to.one_of(PLAN_CACHE_MODES).map(|at| {
                 s.plan_cache_mode = [PlanCacheMode::Auto, PlanCacheMode::Generic, PlanCacheMode::Custom][at]
@@ -358,10 +411,16 @@ static TABLE: &[Setting] = &[
         })
         .show(|it| text(PLAN_CACHE_MODES[it.session.plan_cache_mode as usize])),
     // Self-tuning.
-    Setting::tuning(TuningSetting::Mode, "advise", Enum(MODES))
-        .about(TUNING, "Whether the database tunes itself; auto also builds and drops indexes."),
-    Setting::tuning(TuningSetting::Feature(Feature::Log), "on", Bool)
-        .about(TUNING, "Whether plans are logged, and the log is kept in the file."),
+    Setting::tuning(TuningSetting::Mode, "advise", Enum(MODES)).about(
+        TUNING,
+        "With advise, the database learns and recommends indexes. With auto it also builds and drops \
+             them. A server sets auto in the databases that it creates.",
+    ),
+    Setting::tuning(TuningSetting::Feature(Feature::Log), "on", Bool).about(
+        TUNING,
+        "Whether plans are logged, and the log is kept in the file. The guard, the advisor and the \
+             cost model need it.",
+    ),
     Setting::tuning(TuningSetting::Feature(Feature::Guard), "on", Bool)
         .about(TUNING, "Whether a plan that measures slower than the previous one is reverted."),
     Setting::tuning(TuningSetting::Feature(Feature::Indexes), "on", Bool)
@@ -382,12 +441,17 @@ static TABLE: &[Setting] = &[
         .about(TUNING, "Whether auto tunes the memory budgets and the checkpoint size."),
     Setting::tuning(TuningSetting::HideIndexes, "on", Bool)
         .about(TUNING, "Whether pg_catalog leaves automatic indexes out."),
-    Setting::tuning(TuningSetting::Space, "0", Text)
-        .about(TUNING, "The space for automatic indexes; 0: as much as the tables use."),
+    Setting::tuning(TuningSetting::Space, "0", Text).about(
+        TUNING,
+        "The space for automatic indexes. 0 means as much as the tables use, and at least 64 MB.",
+    ),
     Setting::tuning(TuningSetting::BuildTimeout, "0", Text)
-        .about(TUNING, "How long building an automatic index may take."),
-    Setting::tuning(TuningSetting::Model, "shipped", Text)
-        .about(TUNING, "The learned cost model: a trained model's file, in hexadecimal."),
+        .about(TUNING, "How long building an automatic index may take. 0 means no limit."),
+    Setting::tuning(TuningSetting::Model, "shipped", Text).about(
+        TUNING,
+        "The learned cost model. Set it to a trained model's file in hexadecimal, and it shows as \
+             own.",
+    ),
     // Settings with one possible value.
     Setting::fixed("in_hot_standby", "off")
         .about(PRESET, "Whether this is a cluster node other than the leader.")
@@ -395,14 +459,14 @@ static TABLE: &[Setting] = &[
     Setting::preset("integer_datetimes", "on").kind(Bool).about(PRESET, "Timestamps are stored as integers."),
     Setting::preset("max_connections", "-1")
         .kind(Integer)
-        .about(PRESET, "How many clients the server admits; -1 without a server.")
+        .about(PRESET, "How many clients the server admits. It is -1 without a server.")
         .show(|it| match it.db.and_then(|db| db.server.hooks.get()) {
             Some(server) => Some(Value::Text(server.max_connections().to_string())),
             None => stored_text(it),
         }),
     Setting::preset("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
     Setting::preset("server_version", concat!("15.0 (Orrery ", env!("CARGO_PKG_VERSION"), ")"))
-        .about(PRESET, "The version.")
+        .about(PRESET, "The version of PostgreSQL that Orrery reports, and its own.")
         .show(|reading| text(reading.session.assumed.postgres_version.server_version())),
     Setting::preset("server_version_num", "150000")
         .kind(Integer)

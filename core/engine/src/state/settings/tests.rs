@@ -1,4 +1,4 @@
-//! Tests of the settings table, and of its agreement with `docs/reference/configuration.md`.
+//! Tests of the settings table.
 
 use super::Settings;
 use super::setting::Context;
@@ -72,17 +72,11 @@ fn a_rows_default_is_the_initial_value_and_what_reset_restores() {
     }
 }
 
+/// The page's tables are generated from `pg_settings`, which omits these.
 #[test]
-fn the_configuration_page_has_every_setting_with_its_default() {
-    let page = include_str!("../../../../../docs/reference/configuration.md");
-    for setting in table::all() {
-        let start = match setting.default {
-            "" => format!("| `{}` |", setting.name),
-            default => format!("| `{}` | `{default}` |", setting.name),
-        };
-        assert!(
-            page.lines().any(|line| line.starts_with(&start)),
-            "docs/reference/configuration.md lacks the row {start}"
-        );
+fn the_reference_mentions_the_unlisted_settings() {
+    let page = include_str!("../../../../../docs/reference/settings.md");
+    for setting in table::all().filter(|setting| setting.context == Context::Unlisted) {
+        assert!(page.contains(&format!("`{}`", setting.name)), "the page lacks {}", setting.name);
     }
 }
