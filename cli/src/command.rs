@@ -84,6 +84,8 @@ pub enum Command {
     Restrict(String),
     /// `\unrestrict KEY`
     Unrestrict(String),
+    /// `\h [STATEMENT]`: explain a statement, or list them.
+    StatementHelp(String),
     /// `\?`: list the commands.
     Help,
     /// `\q`: leave.
@@ -110,6 +112,7 @@ Input and output
   \\x [on|off|auto]  a line a column       \\t  rows only       \\a  unaligned       \\pset null TEXT
   \\timing       show how long each statement takes, or stop showing it (on, off)
 The rest
+  \\h [STATEMENT]   how a statement is written, or the list of all
   \\ask QUESTION    have a language model write the query; it runs read-only if you agree (\\ask!: at once)
   \\set NAME VALUE  then :NAME, :'NAME' in statements       \\if \\elif \\else \\endif
   \\! COMMAND    run a program          \\cd FOLDER           \\conninfo     which database this is
@@ -180,7 +183,8 @@ pub fn parse(text: &str) -> Result<Command> {
                 "\\{text}: a shell has one database; leave it (\\q) and open the other"
             )));
         }
-        ("?" | "h" | "help", _) => Command::Help,
+        ("h" | "help", _) => Command::StatementHelp(rest.to_string()),
+        ("?", _) => Command::Help,
         ("q" | "quit", None) => Command::Quit,
         _ => return Err(unknown()),
     })

@@ -1,20 +1,23 @@
-//! The line editor: what Tab completes, and the history.
+//! The line editor: what Tab completes, the colours, and the history.
 //!
 //! The history is a file of the editor's form, to which each entry is added as it is typed: a window that is closed loses nothing, and
 //! several shells at once keep each other's lines.
 
+use std::borrow::Cow;
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use rustyline::completion::Completer;
-use rustyline::highlight::Highlighter;
+use rustyline::highlight::{CmdKind, Highlighter};
 use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 
+use crate::colours::{KEYWORDS, coloured};
 use crate::error::{Result, ShellError};
+use crate::split;
 
 /// The editor as the shell uses it.
 pub type LineEditor = Editor<Words, DefaultHistory>;
@@ -23,6 +26,8 @@ pub type LineEditor = Editor<Words, DefaultHistory>;
 const ENTRY_COUNT_MAX: usize = 10_000;
 /// Bytes of a history file beyond which only its end is kept.
 const FILE_BYTES_MAX: u64 = 4 << 20;
+/// A longer line has no colours, because each key would draw all of it again.
+const COLOURED_BYTES_MAX: usize = 2_000;
 /// What the editor writes at the head of the file.
 const HEAD: &str = "#V2\n";
 
@@ -33,103 +38,15 @@ pub struct Words {
     pub names: Vec<String>,
     /// Lines of COPY's data are typed: Tab is a tab.
     pub is_data: bool,
+    /// What the earlier lines of the statement have left open.
+    pub context: split::Context,
 }
 
-const KEYWORDS: &[&str] = &[
-    "ALTER",
-    "ANALYZE",
-    "AND",
-    "AS",
-    "ASC",
-    "BEGIN",
-    "BETWEEN",
-    "BY",
-    "CASE",
-    "CAST",
-    "CHECK",
-    "CHECKPOINT",
-    "COLUMN",
-    "COMMENT",
-    "COMMIT",
-    "CONSTRAINT",
-    "COPY",
-    "CREATE",
-    "CROSS",
-    "DEFAULT",
-    "DELETE",
-    "DESC",
-    "DISTINCT",
-    "DROP",
-    "ELSE",
-    "END",
-    "EXCEPT",
-    "EXISTS",
-    "EXPLAIN",
-    "FALSE",
-    "FILTER",
-    "FOREIGN",
-    "FROM",
-    "FULL",
-    "FUNCTION",
-    "GROUP",
-    "HAVING",
-    "ILIKE",
-    "IN",
-    "INDEX",
-    "INNER",
-    "INSERT",
-    "INTERSECT",
-    "INTO",
-    "IS",
-    "JOIN",
-    "KEY",
-    "LATERAL",
-    "LEFT",
-    "LIKE",
-    "LIMIT",
-    "MATERIALIZED",
-    "MERGE",
-    "NOT",
-    "NULL",
-    "OFFSET",
-    "ON",
-    "OR",
-    "ORDER",
-    "OUTER",
-    "OVER",
-    "PARTITION",
-    "PRIMARY",
-    "RECURSIVE",
-    "REFERENCES",
-    "RETURNING",
-    "RIGHT",
-    "ROLLBACK",
-    "SAVEPOINT",
-    "SCHEMA",
-    "SELECT",
-    "SEQUENCE",
-    "SET",
-    "SHOW",
-    "TABLE",
-    "THEN",
-    "TO",
-    "TRUE",
-    "TRUNCATE",
-    "TUNE",
-    "TYPE",
-    "UNION",
-    "UNIQUE",
-    "UPDATE",
-    "USING",
-    "VALUES",
-    "VIEW",
-    "WHEN",
-    "WHERE",
-    "WINDOW",
-    "WITH",
-];
-
 impl Words {
+    fn has_colours(&self, line: &str) -> bool {
+        !self.is_data && line.len() <= COLOURED_BYTES_MAX
+    }
+
     /// The words that go on from `begun`, keywords in the letters that were begun with.
     fn matching(&self, begun: &str) -> Vec<String> {
         let folded = begun.to_lowercase();
@@ -167,7 +84,17 @@ impl Completer for Words {
 impl Hinter for Words {
     type Hint = String;
 }
-impl Highlighter for Words {}
+
+impl Highlighter for Words {
+    fn highlight<'l>(&self, line: &'l str, _cursor: usize) -> Cow<'l, str> {
+        if self.has_colours(line) { coloured(line, &self.context).into() } else { line.into() }
+    }
+
+    fn highlight_char(&self, line: &str, _cursor: usize, kind: CmdKind) -> bool {
+        kind != CmdKind::MoveCursor && self.has_colours(line)
+    }
+}
+
 impl Validator for Words {}
 impl Helper for Words {}
 
@@ -245,7 +172,7 @@ mod tests {
 
     #[test]
     fn words_go_on_as_they_were_begun() {
-        let words = Words { names: vec!["orders".into(), "\"Odd\"".into()], is_data: false };
+        let words = Words { names: vec!["orders".into(), "\"Odd\"".into()], ..Words::default() };
         assert_eq!(words.matching("or"), ["or", "order", "orders"]);
         assert_eq!(words.matching("OR"), ["OR", "ORDER", "orders"]);
         assert_eq!(words.matching("zz"), [""; 0]);

@@ -6,6 +6,7 @@ mod args;
 mod audit;
 #[cfg(unix)]
 mod cluster;
+mod colours;
 mod command;
 #[cfg(unix)]
 mod console;
@@ -21,6 +22,7 @@ mod import;
 mod interrupt;
 mod keys;
 mod lists;
+mod manual;
 #[cfg(unix)]
 mod mcp;
 #[cfg(unix)]
@@ -37,6 +39,8 @@ mod sim;
 #[cfg(unix)]
 mod simulate;
 mod split;
+mod sqlite_commands;
+mod suggestions;
 #[cfg(test)]
 mod testing;
 mod variables;

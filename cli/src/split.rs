@@ -24,10 +24,58 @@ pub enum Piece {
         /// Where it stands in the input.
         line: usize,
     },
+    /// A line such as `.tables` in place of a statement, as SQLite's shell takes it.
+    DotCommand {
+        /// Its text, without the dot.
+        text: String,
+        /// Where it stands in the input.
+        line: usize,
+    },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What a stretch of text is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Region {
+    Code,
+    /// A string literal, with its quotes.
+    String,
+    QuotedName,
+    Comment,
+}
+
+/// The quote or comment that is open at some place of a text.
+#[derive(Clone, Debug, Default)]
+pub struct Context(State);
+
+impl Context {
+    /// Cuts a text that begins in this context into its regions.
+    pub fn regions<'t>(&self, text: &'t str) -> Vec<(Region, &'t str)> {
+        let mut state = self.0.clone();
+        let mut regions = Vec::new();
+        let mut current = state.region();
+        let mut start = 0;
+        let mut at = 0;
+        while at < text.len() {
+            let before = state.region();
+            let length = step(&mut state, text.as_bytes(), at);
+            // A delimiter belongs to the region that it opens or closes.
+            let region = if before == Region::Code { state.region() } else { before };
+            if region != current {
+                regions.push((current, &text[start..at]));
+                current = region;
+                start = at;
+            }
+            at += length;
+        }
+        regions.push((current, &text[start..]));
+        regions.retain(|(_, stretch)| !stretch.is_empty());
+        regions
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum State {
+    #[default]
     Plain,
     /// In `'…'`; `true` if a backslash escapes (`E'…'`).
     Quote(bool),
@@ -38,6 +86,17 @@ enum State {
     BlockComment(usize),
     /// In a dollar quote that ends with this delimiter, dollars included.
     Dollar(Vec<u8>),
+}
+
+impl State {
+    fn region(&self) -> Region {
+        match self {
+            State::Plain => Region::Code,
+            State::Quote(_) | State::Dollar(_) => Region::String,
+            State::Name => Region::QuotedName,
+            State::LineComment | State::BlockComment(_) => Region::Comment,
+        }
+    }
 }
 
 /// What the words of a statement say of a `;`: those between a rule's actions, and in CREATE FUNCTION … BEGIN ATOMIC … END, end none.
@@ -118,6 +177,11 @@ impl Splitter {
         !is_open && start_of_code(self.waiting()) == self.waiting().len()
     }
 
+    /// The context in which the next line begins.
+    pub fn context(&self) -> Context {
+        Context(self.state.clone())
+    }
+
     /// Drops what waits (the user gave the statement up).
     pub fn clear(&mut self) {
         *self = Splitter { line: self.line, ..Splitter::default() };
@@ -135,7 +199,7 @@ impl Splitter {
     pub fn next_piece(&mut self) -> Option<Piece> {
         loop {
             let end = self.scan()?;
-            if self.waiting().as_bytes()[end] == b'\\' {
+            if self.waiting().as_bytes()[end] != b';' {
                 return self.command(end);
             }
             let piece = self.take(end, end + 1);
@@ -168,8 +232,13 @@ impl Splitter {
         let is_pending = start_of_code(&waiting[..start]) < start;
         let pending = if is_pending { waiting[..start].to_string() } else { String::new() };
         let end = (start + length + 1).min(waiting.len());
+        let is_dotted = waiting.as_bytes()[start] == b'.';
         self.drop_until(end);
-        Some(Piece::Command { text, pending, line })
+        Some(if is_dotted {
+            Piece::DotCommand { text, line }
+        } else {
+            Piece::Command { text, pending, line }
+        })
     }
 
     /// Cuts the statement that ends at `end` off, and drops the buffer until `next`. An empty one gives nothing.
@@ -193,13 +262,18 @@ impl Splitter {
         }
     }
 
-    /// Goes on from where the last scan stopped, until the next `;` that ends a statement, or a backslash, which begins a command.
+    /// Goes on from where the last scan stopped, until the next `;` that ends a statement, or the backslash or dot that begins a command.
     fn scan(&mut self) -> Option<usize> {
         let bytes = &self.buffer.as_bytes()[self.start..];
         let mut at = self.scanned;
         while at < bytes.len() {
             let ends = bytes[at] == b';' && !self.body.is_open() || bytes[at] == b'\\';
-            if self.state == State::Plain && ends {
+            let is_dot_command = || {
+                self.body.word_count == 0
+                    && matches!(bytes[at..], [b'.', b'a'..=b'z', ..])
+                    && start_of_code(&self.buffer[self.start..][..at]) == at
+            };
+            if self.state == State::Plain && (ends || is_dot_command()) {
                 self.scanned = 0;
                 return Some(at);
             }
@@ -358,6 +432,9 @@ mod tests {
     }
 
     fn piece(text: &str, line: usize) -> Piece {
+        if let Some(command) = text.strip_prefix('.') {
+            return Piece::DotCommand { text: command.to_string(), line };
+        }
         match text.strip_prefix('\\') {
             Some(command) => Piece::Command { text: command.to_string(), pending: String::new(), line },
             None => Piece::Statement { text: text.to_string(), line },
@@ -438,6 +515,12 @@ mod tests {
         check("\\d t\nSELECT 1;\n\\timing on\n", &[("\\d t", 1), ("SELECT 1", 2), ("\\timing on", 3)]);
         check("-- note\n  \\q", &[("\\q", 2)]);
         check("SELECT '\n\\d\n';", &[("SELECT '\n\\d\n'", 1)]);
+    }
+
+    #[test]
+    fn a_dot_begins_a_command_only_in_place_of_a_statement() {
+        check("-- é\n.tables\nSELECT 1; .schema t\n", &[(".tables", 2), ("SELECT 1", 3), (".schema t", 3)]);
+        check("SELECT t\n.a FROM t; (\n.x);", &[("SELECT t\n.a FROM t", 1), ("(\n.x)", 2)]);
     }
 
     #[test]

@@ -150,15 +150,11 @@ impl Shop {
 
     /// Tells of the decisions that are new, and marks them in the plot.
     fn explain(&mut self) -> Result<()> {
-        let new = format!(
-            "SELECT id, kind, action, reason, subject FROM orrery.decisions WHERE id > {} ORDER BY id",
-            self.shown
-        );
+        let new =
+            format!("SELECT id, summary, action FROM orrery.decisions WHERE id > {} ORDER BY id", self.shown);
         let decisions = rows(self.session.as_mut(), &new)?;
         for row in &decisions {
-            let reason = row[3].split(": ").next().unwrap_or_default();
-            let about = if row[1] == "trust" { format!("the {}: ", row[4]) } else { String::new() };
-            say(format_args!("      decision {}: {about}{}\n          {reason}", row[0], row[2]))?;
+            say(format_args!("      decision {}: {}", row[0], row[1]))?;
             self.shown.clone_from(&row[0]);
         }
         let count = |begin: &str| decisions.iter().filter(|row| row[2].starts_with(begin)).count();

@@ -19,6 +19,16 @@ const DAY_STEPS: u64 = 24 * HOUR_STEPS;
 const LOOK_MICROS: u64 = 10_000;
 const READ_MICROS: u64 = 200_000;
 
+const INTRODUCTION: &str = "\
+This is a week in the life of a small shop's database, played on a simulated clock.
+Customers come from 09:00 to 17:00 UTC, and invoices are checked at night. The machine is slow, and
+only a quarter of the data fits in its memory. Nobody looks after the database.
+
+\"Shop\" is what happens to it, \"Orrery\" is what it does by itself, and \"Alert\" is what it asks a person to look at.";
+
+/// The width of a line's time and speaker.
+const INDENT: &str = "               ";
+
 const SCHEMA: &str = "
     CREATE TABLE products (id int PRIMARY KEY, code int, about text);
     CREATE TABLE invoices (id int PRIMARY KEY, customer int, body text);
@@ -54,8 +64,9 @@ struct Shop {
     connection: Connection,
     colleague: Connection,
     draw_count: u64,
-    /// The newest decision and alert that were shown.
-    shown: [String; 2],
+    /// The ids of the newest decision and the newest alert that were shown.
+    last_decision: String,
+    last_alert: String,
 }
 
 /// Makes the database in `folder`.
@@ -79,15 +90,13 @@ pub fn run(folder: &Path) -> Result<()> {
         colleague: db.connect(),
         db,
         draw_count: 0,
-        shown: ["0".into(), "0".into()],
+        last_decision: "0".into(),
+        last_alert: "0".into(),
     };
     // The week is about the buffer pool, which cached results would not read.
     shop.connection.set("orrery.result_cache", "off").map_err(from_database)?;
     SCHEMA.split(';').try_for_each(|it| shop.rows(it).map(drop))?;
-    say(format_args!(
-        "A week on a slow, simulated machine. Customers come from 09:00 to 17:00 UTC, and invoices are checked at night."
-    ))?;
-    say(format_args!("The data are four times the size of the buffer pool."))?;
+    say(format_args!("{INTRODUCTION}"))?;
     for step in 0..last - first {
         machine.sleep((first + step) * STEP_MICROS);
         if step % DAY_STEPS == 0 {
@@ -99,11 +108,19 @@ pub fn run(folder: &Path) -> Result<()> {
         shop.work(hour, minute)?;
     }
     shop.forecast()?;
-    title("Next")?;
+    shop.gains()?;
+    title("See it in the console")?;
+    say(format_args!(
+        "This command prints an address. Open it in a browser for the week's charts, alerts and decisions.
+"
+    ))?;
     say(format_args!("  {} console {}", program(), path.display()))?;
-    for view in ["alerts", "decisions", "metrics_history"] {
-        say(format_args!("  {} {} -c 'SELECT * FROM orrery.{view}'", program(), path.display()))?;
-    }
+    say(format_args!(
+        "
+The same is there in SQL:
+"
+    ))?;
+    say(format_args!("  {} {} -c 'SELECT at, summary FROM orrery.decisions'", program(), path.display()))?;
     shop.db.close().map_err(from_database)
 }
 
@@ -118,10 +135,15 @@ impl Shop {
         let (count, before) = (60 - 5 * hour.abs_diff(12) + self.draw(6), self.page_reads());
         self.browse(count)?;
         if (hour, minute) == (9, 0) {
-            say(format_args!(
-                "09:00  The first {count} customers wait for {} page reads.",
-                self.page_reads() - before
-            ))?;
+            let reads = self.page_reads() - before;
+            tell(
+                hour,
+                minute,
+                "Shop",
+                &format!(
+                    "The first {count} customers arrive. Reads of the disk that they wait for: {reads}."
+                ),
+            )?;
         }
         self.rows("INSERT INTO tickets SELECT FROM generate_series(1, 20)").map(drop)
     }
@@ -139,12 +161,12 @@ impl Shop {
             (3.., 11, 30) => {
                 let before = self.page_reads();
                 self.rows(&format!("SELECT max(body) FROM invoices WHERE customer = {day}"))?;
-                &format!("The daily report reads {} pages", self.page_reads() - before)
+                &format!("The daily report reads the disk {} times", self.page_reads() - before)
             }
-            (4, 14, 0) => self.browse(500).map(|()| "A crawler arrives")?,
+            (4, 14, 0) => self.browse(500).map(|()| "A web crawler asks for 500 products at once")?,
             (5, 10, 0) => {
                 (0..30).for_each(|_| drop(self.rows("SELECT price FROM products")));
-                "A release asks for a column that does not exist"
+                "A new release of the shop asks for a column that does not exist"
             }
             (6, 12, 0) => {
                 rows(&mut self.colleague, "BEGIN")
@@ -155,30 +177,58 @@ impl Shop {
             (6, 13, 0) => rows(&mut self.colleague, "ROLLBACK")
                 .map(|_| "The colleague is back")
                 .map_err(from_database)?,
-            (7, 15, 0) => self.rows("DROP INDEX by_code").map(|_| "A migration drops an index")?,
+            (7, 15, 0) => self
+                .rows("DROP INDEX by_code")
+                .map(|_| "A migration drops the index that every product page needs")?,
             _ => return Ok(()),
         };
-        say(format_args!("{hour:02}:{minute:02}  {what}."))
+        tell(hour, minute, "Shop", &format!("{what}."))
     }
 
     fn report(&mut self, hour: u64, minute: u64) -> Result<()> {
         // Without threads, a statement wakes the monitor.
         self.rows("SHOW orrery.tuning")?;
-        let queries = [
-            "SELECT id, format('decision %s, %s: %s', id, subject, action), reason FROM orrery.decisions WHERE kind <> 'trust' AND",
-            "SELECT id, format('alert, %s: %s', kind, subject), message, coalesce(statement, advice) FROM orrery.alerts WHERE",
-        ];
-        for (place, query) in queries.into_iter().enumerate() {
-            for row in self.rows(&format!("{query} id > {} ORDER BY id", self.shown[place]))? {
-                say(format_args!("{hour:02}:{minute:02}    {}", row[1..].join("\n           ")))?;
-                self.shown[place].clone_from(&row[0]);
+        let new = format!(
+            "SELECT id, summary, statement FROM orrery.decisions WHERE kind <> 'trust' AND id > {} ORDER BY id",
+            self.last_decision
+        );
+        for row in self.rows(&new)? {
+            let [id, summary, statement] = &row[..] else { unreachable!("the query has three columns") };
+            tell(hour, minute, "Orrery", summary)?;
+            if !statement.is_empty() {
+                say(format_args!("{INDENT}For: {statement}"))?;
             }
+            self.last_decision.clone_from(id);
+        }
+        let new = format!(
+            "SELECT id, kind, subject, message, coalesce(statement, advice) FROM orrery.alerts WHERE id > {} ORDER BY id",
+            self.last_alert
+        );
+        for row in self.rows(&new)? {
+            let [id, kind, subject, message, advice] = &row[..] else {
+                unreachable!("the query has five columns")
+            };
+            tell(hour, minute, "Alert", &format!("{}: {subject}", headline(kind)))?;
+            say(format_args!("{INDENT}Why: {message}.\n{INDENT}What to do: {advice}"))?;
+            self.last_alert.clone_from(id);
+        }
+        Ok(())
+    }
+
+    fn gains(&mut self) -> Result<()> {
+        title("What self-tuning has gained")?;
+        let text = "SELECT statement, round(before_ms::numeric / 1000, 2), round(now_ms::numeric / 1000, 2) FROM orrery.gains";
+        for row in self.rows(text)? {
+            say(format_args!(
+                "{}\n  A call took {} s on this slow machine, and now takes {} s.",
+                row[0], row[1], row[2]
+            ))?;
         }
         Ok(())
     }
 
     fn forecast(&mut self) -> Result<()> {
-        title("The forecast: statements an hour")?;
+        title("What it expects in the next 24 hours, in statements an hour")?;
         let text = "SELECT to_char(at, 'HH24:MI'), round(3600 * value), round(3600 * error), repeat('█', (40 * value / max(value) OVER ())::int)
             FROM orrery.forecasts WHERE metric = 'statements' ORDER BY at";
         self.rows(text)?
@@ -198,6 +248,22 @@ impl Shop {
 
     fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>> {
         rows(&mut self.connection, text).map_err(from_database)
+    }
+}
+
+fn tell(hour: u64, minute: u64, speaker: &str, text: &str) -> Result<()> {
+    say(format_args!("{hour:02}:{minute:02}  {speaker:<6}  {text}"))
+}
+
+/// What an alert of this kind means.
+fn headline(kind: &str) -> &str {
+    match kind {
+        "latency" => "A statement has become slower",
+        "load" => "There is unusual load",
+        "errors" => "A statement is failing",
+        "sequence" => "A sequence will run out",
+        "long transaction" => "A transaction was left open",
+        other => other,
     }
 }
 

@@ -1,4 +1,4 @@
-//! `orrery migrate` (`docs/guides/migrate.md`): takes a running PostgreSQL database over by logical replication.
+//! `orrery migrate` (`docs/guides/moving.md`): takes a running PostgreSQL database over by logical replication.
 //!
 //! All progress is in the target ([`state`]), so a lost connection is handled as a restart is: connect again, and do what is left.
 

@@ -15,6 +15,7 @@ use crate::describe;
 use crate::error::{Result, ShellError};
 use crate::format::{Expanded, RowSink};
 use crate::lists;
+use crate::manual;
 use crate::output;
 use crate::split::outside_quotes;
 use crate::variables;
@@ -62,6 +63,7 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
                 self.write(&format!("{typed}\n"))?;
             }
             Command::Help => self.say(command::HELP)?,
+            Command::StatementHelp(topic) => self.say(&manual::help(&topic)?)?,
             Command::ConnectionInfo => {
                 let text = format!("This is Orrery {}, on {}.\n", env!("CARGO_PKG_VERSION"), self.database);
                 self.say(&text)?;

@@ -6,6 +6,7 @@
 #[cfg(unix)]
 mod ask;
 mod commands;
+mod hints;
 mod script;
 
 pub(crate) use commands::rows_of;
@@ -24,6 +25,7 @@ use crate::format::{Expanded, Format, RowSink, Writer};
 use crate::interrupt::Interrupts;
 use crate::output::{Output, Size, terminal_size};
 use crate::split::{Piece, Splitter};
+use crate::sqlite_commands;
 use crate::variables::{Branches, Variables};
 
 /// Before a line of COPY's data.
@@ -67,6 +69,8 @@ pub struct Shell<'s, W: Write, E: Write> {
     last: String,
     /// What was typed in this conversation.
     typed: Vec<String>,
+    /// The tables as they were last read. A failed transaction cannot read them again.
+    tables: Vec<orrerydb::TableDescription>,
 }
 
 impl<'s, W: Write, E: Write> Shell<'s, W, E> {
@@ -96,6 +100,7 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
             branches: Branches::default(),
             last: String::new(),
             typed: Vec::new(),
+            tables: Vec::new(),
         }
     }
 
@@ -150,6 +155,9 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
         loop {
             self.screen = terminal_size();
             self.writer.look.width = self.screen.map(|size| size.columns);
+            if let Some(words) = editor.helper_mut() {
+                words.context = splitter.context();
+            }
             let line = match editor.readline(&self.prompt(splitter.is_blank())) {
                 Ok(line) => line,
                 Err(ReadlineError::Interrupted) => {
@@ -217,6 +225,7 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
         words.names = tables.iter().flat_map(of_table).collect();
         words.names.sort();
         words.names.dedup();
+        self.tables = tables;
     }
 
     /// Runs one statement or command. An error is shown here, once, and becomes `Reported`.
@@ -233,6 +242,10 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
             Piece::Command { text, pending, line } => {
                 let command = command::parse(&self.variables.fill_in(text));
                 (command.and_then(|command| self.run_command(command, pending)), format!("\\{text}"), *line)
+            }
+            Piece::DotCommand { .. } if !self.branches.is_taken() => return Ok(Flow::Continue),
+            Piece::DotCommand { text, line } => {
+                (Err(sqlite_commands::refusal(text)), format!(".{text}"), *line)
             }
         };
         match result {
@@ -297,7 +310,12 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
         self.writer.out().flush().map_err(ShellError::io("output"))
     }
 
-    fn show(&mut self, error: ShellError, statement: &str, line: usize) -> ShellError {
+    fn show(&mut self, mut error: ShellError, statement: &str, line: usize) -> ShellError {
+        if let ShellError::Sql(error) = &mut error
+            && let Some(hint) = self.suggestion(error, statement)
+        {
+            error.hint = Some(hint);
+        }
         let place = self.script.as_deref().map(|script| Place { script, line });
         let text = match &error {
             ShellError::Reported => return error,
@@ -326,6 +344,7 @@ fn changes_names(piece: &Piece) -> bool {
             matches!(word(text).as_str(), "create" | "alter" | "drop" | "rollback" | "call" | "do")
         }
         Piece::Command { text, .. } => matches!(word(text).as_str(), "i" | "ir" | "include"),
+        Piece::DotCommand { .. } => false,
     }
 }
 

@@ -3,6 +3,7 @@
 mod common;
 mod export;
 mod files;
+mod hints;
 mod import;
 mod index_methods;
 mod log;

@@ -22,13 +22,23 @@ struct Terminal {
 
 impl Terminal {
     fn open(home: &Path) -> Terminal {
+        Terminal::with_no_color(home, "1")
+    }
+
+    fn with_no_color(home: &Path, no_color: &str) -> Terminal {
         let main = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
         grantpt(&main).unwrap();
         unlockpt(&main).unwrap();
         let name = ptsname(&main, Vec::new()).unwrap().into_string().unwrap();
         let side = || Stdio::from(OpenOptions::new().read(true).write(true).open(&name).unwrap());
         let mut command = crate::common::orrery(home);
-        command.arg("a.db").env("TERM", "xterm").stdin(side()).stdout(side()).stderr(side());
+        command
+            .arg("a.db")
+            .env("TERM", "xterm")
+            .env("NO_COLOR", no_color)
+            .stdin(side())
+            .stdout(side())
+            .stderr(side());
         let child = command.spawn().unwrap();
         let (keys, shown) = (File::from(main), Arc::new(Mutex::new(String::new())));
         let (mut screen, kept) = (keys.try_clone().unwrap(), shown.clone());
@@ -155,4 +165,27 @@ fn whoever_wants_to_leave_can() {
         terminal.key(keys);
         assert!(terminal.child.wait().unwrap().success(), "{keys}");
     }
+}
+
+#[test]
+fn typed_sql_has_colours_unless_they_are_unwanted() {
+    let home = tempfile::tempdir().unwrap();
+    for (no_color, typed) in [("", "\x1b[1;34mselect\x1b[0m \x1b[32m'a'\x1b[0m;"), ("1", "select 'a';")] {
+        let mut terminal = Terminal::with_no_color(home.path(), no_color);
+        terminal.key("select 'a';");
+        terminal.wait_for(typed);
+        terminal.line("", "│ a ");
+        terminal.quit();
+    }
+}
+
+#[test]
+fn a_failed_transaction_still_suggests_names() {
+    let home = tempfile::tempdir().unwrap();
+    let mut terminal = Terminal::open(home.path());
+    terminal.line("CREATE TABLE orders (customer integer);", "CREATE TABLE");
+    terminal.key("BEGIN; SELECT custmer FROM orders;\r");
+    terminal.wait_for("Perhaps you meant the column customer.");
+    terminal.wait_for("=!> ");
+    terminal.quit();
 }

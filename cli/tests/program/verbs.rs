@@ -250,8 +250,8 @@ fn the_demo_of_tuning_builds_indexes_and_draws() {
     let home = tempfile::tempdir().unwrap();
     let output = orrery(home.path()).args(["demo", "tuning"]).env("TMPDIR", home.path()).output().unwrap();
     let shown = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success() && shown.contains(": CREATE INDEX "), "{shown}");
-    assert!(shown.split_once("tries rival plans").unwrap().1.contains(" to plan "), "{shown}");
+    assert!(output.status.success() && shown.contains(": Built an index on "), "{shown}");
+    assert!(shown.split_once("tries rival plans").unwrap().1.contains("found a faster one"), "{shown}");
     let picture = shown.lines().find_map(|line| line.split_once("The plot: ")).unwrap().1;
     let svg = std::fs::read_to_string(picture).unwrap();
     assert!(svg.matches("<polyline").count() == 2 && svg.contains(" built") && !svg.contains("NaN"), "{svg}");
@@ -265,15 +265,28 @@ fn the_demo_of_a_week_has_each_alert_and_action() {
     let shown = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{shown}");
     // The first is of the second morning's cold caches, and the last of the dropped index.
-    let alerts = shown.lines().filter_map(|line| Some(line.split_once("alert, ")?.1.split_once(':')?.0));
+    let alerts = shown.lines().filter_map(|line| Some(line.split_once("  Alert   ")?.1.split_once(':')?.0));
     assert_eq!(
         Vec::from_iter(alerts),
-        ["latency", "sequence", "load", "errors", "long transaction", "latency"],
+        [
+            "A statement has become slower",
+            "A sequence will run out",
+            "There is unusual load",
+            "A statement is failing",
+            "A transaction was left open",
+            "A statement has become slower"
+        ],
         "{shown}"
     );
-    for action in
-        ["warm the caches up", ": start at ", "invoices: CREATE INDEX", "products: CREATE INDEX", "█"]
-    {
+    for action in [
+        "Loaded data into memory ahead of the peak",
+        "It will start at ",
+        "Built an index on invoices",
+        "Built an index on products",
+        "█",
+        "on this slow machine, and now takes",
+        " console ",
+    ] {
         assert!(shown.contains(action), "{action}: {shown}");
     }
 }
