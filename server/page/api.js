@@ -19,6 +19,10 @@
 
 const SESSION_KEY = "orrery.session";
 const MAY_READ_STATISTICS = "SELECT 1 FROM pg_roles WHERE rolname = 'pg_read_all_stats' AND pg_has_role(oid, 'USAGE')";
+// Whole seconds count, so that the statements of this sign-in do not make its database the busiest.
+const BUSIEST_DATABASE = `SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND has_database_privilege(datname, 'CONNECT')
+  ORDER BY (SELECT floor(coalesce(sum(busy_ms), 0) / 1000) FROM orrery.usage WHERE database = datname AND hour > now() - interval '1 day') DESC,
+    pg_database_size(datname) DESC, datname LIMIT 1`;
 const ROW_COUNT_MAX = 100_000;
 const RESULT_LENGTH_MAX = 64 << 20;
 
@@ -76,6 +80,12 @@ export async function identify(candidate) {
     if (!candidate.database && status?.databases[0]) return identify({ ...candidate, database: status.databases[0].name });
     throw error;
   }
+}
+
+/** The name of the database that has worked longest in the last day, or else of the largest. @param {Session} signedIn @returns {Promise<string>} */
+export async function busiestDatabase({ token, database }) {
+  const { rows } = await (await send("query", token, { sql: withBuiltinHint(BUSIEST_DATABASE), database })).json();
+  return rows[0]?.datname ?? database;
 }
 
 /** A GET, or with a body a POST in the session's database. @param {string} route @param {object} [body] @param {AbortSignal} [signal] */

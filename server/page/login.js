@@ -1,6 +1,6 @@
 // The sign-in form, for a password or a token.
 
-import { describe, identify, logIn, restart } from "./api.js";
+import { ServerError, busiestDatabase, describe, identify, logIn, restart } from "./api.js";
 import { fill, h, muted, toggles } from "./ui/dom.js";
 
 /** @param {import("./api.js").Session} suggested */
@@ -8,7 +8,7 @@ export function loginForm(suggested) {
   const user = h("input", { id: "user", value: suggested.user, autocomplete: "username", autocapitalize: "off", required: true });
   const password = h("input", { id: "password", type: "password", autocomplete: "current-password", required: true });
   const token = h("input", { id: "token", type: "password", autocomplete: "off", required: true });
-  const database = h("input", { id: "database", value: suggested.database, autocapitalize: "off", placeholder: "Optional" });
+  const database = h("input", { id: "database", value: suggested.database, autocapitalize: "off", placeholder: "The busiest" });
   const hint = muted("The server's own is in the file ", h("code", {}, "http.token"), " of its data directory.");
   const methods = [
     [h("label", {}, "Token", token), hint],
@@ -20,17 +20,35 @@ export function loginForm(suggested) {
   const submit = h("button", { class: "primary" }, "Sign in");
   (suggested.user ? password : token).autofocus = true;
 
+  /** @param {string} [name] of a database */
+  async function signIn(name) {
+    const tokens = token.isConnected
+      ? { token: token.value.trim() }
+      : await logIn({ user: user.value, password: password.value, database: name });
+    return identify({ ...tokens, database: name });
+  }
+
+  /** @param {import("./api.js").Session} current */
+  async function moveToBusiest(current) {
+    try {
+      const busiest = await busiestDatabase(current);
+      const moved = busiest === current.database ? current : await signIn(busiest);
+      return moved.database === busiest ? moved : current;
+    } catch (error) {
+      // The token, or the server's rules, may allow only the database that the user is in already.
+      if (error instanceof ServerError) return current;
+      throw error;
+    }
+  }
+
   /** @param {Event} event */
   async function onsubmit(event) {
     event.preventDefault();
     submit.disabled = true;
     fill(refusal);
     try {
-      const place = { database: database.value || undefined };
-      const tokens = token.isConnected
-        ? { token: token.value.trim() }
-        : await logIn({ user: user.value, password: password.value, ...place });
-      restart(await identify({ ...tokens, ...place }));
+      const first = await signIn(database.value || undefined);
+      restart(database.value || !first.user ? first : await moveToBusiest(first));
     } catch (error) {
       fill(refusal, describe(error));
       submit.disabled = false;

@@ -8,6 +8,7 @@ import { button, facts, fill, h, icon, muted, select } from "./ui/dom.js";
 import { panel, reloadPanels } from "./ui/panel.js";
 import { alertCount, alertsView } from "./views/alerts.js";
 import { clusterView } from "./views/cluster.js";
+import { jobsView } from "./views/jobs.js";
 import { overviewView } from "./views/overview.js";
 import { queryView } from "./views/query.js";
 import { sessionsView } from "./views/sessions.js";
@@ -24,10 +25,13 @@ const VIEWS = [
   { title: "Tuning", build: tuningView, outline: "M13 3L5 14h6l-1 7 9-11h-7z" },
   { title: "Alerts", build: alertsView, outline: "M12 4l9 16H3zM12 10v4M12 17h0", extra: alertCount },
   { title: "Sessions", build: sessionsView, outline: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3" },
+  { title: "Jobs", build: jobsView, outline: "M12 3a9 9 0 1 0 0 18 9 9 0 1 0 0-18M12 7v5l3 2", digit: 0 },
   { title: "Cluster", build: clusterView, outline: "M4 4h16v6H4zM4 14h16v6H4zM8 7h0M8 17h0", worksWithoutSql: true, ofServer: true },
   { title: "Shards", build: shardsView, outline: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z", ofServer: true },
   { title: "Settings", build: settingsView, outline: "M4 7h16M4 17h16M9 4v6M15 14v6" },
 ].filter((view) => (session.user || view.worksWithoutSql) && !(session.isFile && view.ofServer));
+/** The views by the digits of their keys. Those without a digit of their own count from 1. */
+const BY_DIGIT = [VIEWS.find((view) => view.digit === 0), ...VIEWS.filter((view) => view.digit === undefined)];
 const DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND (NOT datistemplate OR datname = current_database()) ORDER BY 1";
 const THEMES = ["System theme", "Light theme", "Dark theme"];
 const THEME_KEY = "orrery.theme";
@@ -35,7 +39,7 @@ const SHORTCUTS = {
   "Run the selection, or everything": "Ctrl+Enter",
   "Run the statement at the caret": "Ctrl+Shift+Enter",
   "Complete a name": "Ctrl+Space, then Tab",
-  "Go to a view": "Alt+Shift+1 to 9",
+  "Go to a view": "Alt+Shift+1 to 9, and 0 for Jobs",
   "Move in the tree or a chart": "Arrow keys",
   "Close a dialog": "Escape",
 };
@@ -47,6 +51,7 @@ const address = ({ title }) => `#${title.toLowerCase()}`;
 function setTheme(index) {
   document.documentElement.dataset.theme = THEMES[index];
   localStorage.setItem(THEME_KEY, THEMES[index]);
+  dispatchEvent(new Event("themechange"));
 }
 
 function signOut() {
@@ -107,7 +112,7 @@ function showConsole(theme) {
 
   addEventListener("hashchange", route);
   addEventListener("keydown", (event) => {
-    const view = VIEWS.find((_, at) => event.code === `Digit${at + 1}`);
+    const view = BY_DIGIT.find((_view, digit) => event.code === `Digit${digit}`);
     // Some Mac layouts type the backslash with these keys.
     if (!view || !event.altKey || !event.shiftKey || event.ctrlKey || event.key === "\\" || document.querySelector("dialog")) return;
     event.preventDefault();

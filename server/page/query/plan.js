@@ -6,16 +6,22 @@ import { duration, number, percent } from "../ui/format.js";
 
 /** @typedef {{ Plans?: Operator[], [property: string]: unknown }} Operator */
 
+/** @typedef {typeof COST | typeof TIME} Measure */
+/** @typedef {{ measure: Measure, sum: number }} Whole what the operators' shares are of */
+
+const COST = "Total Cost";
+const TIME = "Actual Total Time";
 /** An estimate that is off by this factor is marked. */
 const MISESTIMATE = 10;
-/** An operator with this share of the cost is marked. */
+/** An operator with this share of the time or the cost is marked. */
 const COSTLY = 0.3;
 
 /** @param {string} json */
 export function planPicture(json) {
   /** @type {[{ Plan: Operator, [property: string]: unknown }]} */
   const [{ Plan: root, ...summary }] = JSON.parse(json);
-  const tree = h("ul", {}, subtree(root, treeCost(root), false));
+  const measure = TIME in root ? TIME : COST;
+  const tree = h("ul", {}, subtree(root, { measure, sum: treeSum(root, measure) }, false));
   const totals = facts(properties({ "Total Cost": root["Total Cost"], ...summary }));
   return h("div", { class: "plan" }, totals, h("div", { class: "scroll" }, tree));
 }
@@ -29,22 +35,28 @@ function properties(values) {
   return Object.fromEntries(texts);
 }
 
-/** Without its inputs' cost. A LIMIT can cost less than its input. @param {Operator} operator */
-function ownCost({ "Total Cost": total = 0, Plans: inputs = [] }) {
-  return Math.max(
-    inputs.reduce((rest, it) => rest - Number(it["Total Cost"] ?? 0), Number(total)),
-    0,
-  );
+/** An operator's figure without those of its inputs. A LIMIT can cost less than its input. @param {Operator} operator @param {Measure} measure */
+function own(operator, measure) {
+  const inputs = (operator.Plans ?? []).reduce((sum, input) => sum + Number(input[measure] ?? 0), 0);
+  return Math.max(Number(operator[measure] ?? 0) - inputs, 0);
 }
 
-/** @param {Operator} operator @returns {number} */
-const treeCost = (operator) => (operator.Plans ?? []).reduce((sum, it) => sum + treeCost(it), ownCost(operator));
+/** @param {Operator} operator @param {Measure} measure @returns {number} */
+const treeSum = (operator, measure) => (operator.Plans ?? []).reduce((sum, input) => sum + treeSum(input, measure), own(operator, measure));
 
-/** @param {Operator} operator @param {number} totalCost @param {boolean} mayStopEarly @returns {HTMLElement} */
-function subtree(operator, totalCost, mayStopEarly) {
+/** @param {Operator} operator @param {Whole} whole */
+function shareLabel(operator, { measure, sum }) {
+  const share = own(operator, measure) / sum || 0;
+  if (measure === COST) return muted(`${percent(share)} of cost `, meter(share));
+  // The lookups of a join have no clock of their own.
+  return muted(TIME in operator ? `${duration(own(operator, measure))} · ${percent(share)} ` : "timed above ", meter(share));
+}
+
+/** @param {Operator} operator @param {Whole} whole @param {boolean} mayStopEarly @returns {HTMLElement} */
+function subtree(operator, whole, mayStopEarly) {
   const { Plans: inputs = [], ...values } = operator;
   const text = properties(values);
-  const share = ownCost(operator) / totalCost || 0;
+  const share = own(operator, whole.measure) / whole.sum || 0;
   const [estimated, actual] = [values["Plan Rows"], values["Actual Rows"]].map((it) => Math.max(Number(it), 1));
   // The estimate is for the whole output, so fewer rows than that are no mistake here.
   const isPartial = mayStopEarly || values["Actual Loops"] === 0 || "Runtime Filter" in values;
@@ -58,10 +70,10 @@ function subtree(operator, totalCost, mayStopEarly) {
     h("span", {}, h("strong", {}, title), " ", text["Relation Name"] ?? text["Join Type"] ?? text["Strategy"]),
     h("span", {}, "Rows: ", text["Actual Rows"] && `${text["Actual Rows"]}${loops} · `, muted(`${text["Plan Rows"] ?? "–"} estimated`)),
     h("code", { title: detail }, detail),
-    muted(`${percent(share)} of cost `, meter(share)),
+    shareLabel(operator, whole),
     factor >= MISESTIMATE && badge(`estimate ${number(factor)} × off`, "warning"),
   );
   const readsAllInput = ["Sort", "Hash", "Aggregate"].includes(text["Node Type"]);
-  const branches = inputs.map((it) => subtree(it, totalCost, text["Node Type"] === "Limit" || (mayStopEarly && !readsAllInput)));
+  const branches = inputs.map((it) => subtree(it, whole, text["Node Type"] === "Limit" || (mayStopEarly && !readsAllInput)));
   return h("li", {}, box, branches.length > 0 && h("ul", {}, ...branches));
 }

@@ -1,9 +1,12 @@
-// Line and bar charts in SVG. The pointer or the arrow keys pick a point, whose value is shown as text.
+// Line and bar charts, drawn by uPlot. The pointer or the arrow keys pick a point, whose value is shown as text.
 
-import { fill, h, muted, svg } from "./dom.js";
+import uPlot from "../vendor/uplot.js";
+import { fill, h, muted } from "./dom.js";
 import { compact, shorten, time } from "./format.js";
+import { Plot, SharedAxis, themed } from "./plot.js";
 
 /** @typedef {{ x: number, y: number, error?: number, text?: string }} Point */
+/** @typedef {{ x: number, kind: "alert" | "decision", text: string }} Mark */
 /**
  * @typedef {object} Chart
  * @property {string} label
@@ -13,141 +16,143 @@ import { compact, shorten, time } from "./format.js";
  * @property {(value: number) => string} [format]
  * @property {number} [step] points that are further apart are not joined
  * @property {number} [height]
- * @property {number[]} [span] values of x that the axis includes, so that neighbouring charts line up
- * @property {{ x: number, text: string }[]} [marks] events, drawn as vertical lines
+ * @property {SharedAxis} [shared] the axis of neighbouring charts, so that they line up
+ * @property {Mark[]} [marks] events, drawn as vertical lines
  */
-/** @typedef {{ x: (value: number) => number, y: (value: number) => number }} Scale */
+/** @typedef {{ x: number, point?: Point, isForecast?: boolean }} Slot a value of x, which is a gap if it has no point */
 
-const MARGIN = { top: 8, right: 20, bottom: 22, left: 58 };
-const LABEL_WIDTH = 85;
+const FONT = '11px -apple-system, "Segoe UI", Roboto, "Liberation Sans", sans-serif';
 const LABEL_LENGTH = 13;
-const MINUTE = 60_000;
-const DAY = 1440 * MINUTE;
-const TIME_STEPS = [1, 5, 15, 30, 60, 180, 360, 720, 1440, 2880, 10_080].map((it) => it * MINUTE);
+const CHARACTER_WIDTH = 7;
+const DAY = 86_400_000;
 
 /** @param {Chart} spec */
 export function chart(spec) {
-  const { label, points, forecast = [], axis, format = compact, height = 150 } = spec;
-  const all = [...points, ...forecast];
-  const latest = Math.max(points.length - 1, 0);
-  const picture = svg("svg", { height, "aria-hidden": "true" });
-  const marker = svg("circle", { class: "marker", r: 3.5 });
+  const { label, points, forecast = [], axis, format = compact, marks = [], shared = new SharedAxis() } = spec;
+  const slots = slotsOf(spec);
+  const filled = slots.flatMap((slot, index) => (slot.point ? [index] : []));
+  const latest = filled.findLast((index) => !slots[index].isForecast) ?? filled[0];
   const readout = h("figcaption", { "aria-live": "polite" });
-  const figure = h("figure", { class: "chart", tabindex: 0, "aria-label": `${label}. The arrow keys read its values.` }, readout, picture);
-  /** @type {Scale} */
-  let scale = { x: () => 0, y: () => 0 };
+  const markers = marks.map(({ x, kind, text }) => h("span", { class: `mark of-${kind}`, title: `${time(x)}: ${text}` }));
   let picked = latest;
 
   /** @param {number} index */
-  function pick(index) {
-    picked = Math.max(0, Math.min(index, all.length - 1));
-    const { x, y, error, text = format(y) } = all[picked];
+  function show(index) {
+    const { point, isForecast } = slots[index];
+    if (!point) return;
+    picked = index;
+    const { x, y, error, text = format(y) } = point;
     const place = axis === "time" ? time(x).replace(/( 00:00)?:00$/, "") : axis === "number" ? String(x) : axis[x];
-    const value = error ? `${text} ± ${format(error)}` : text;
-    fill(readout, h("strong", {}, value), " ", muted(picked < points.length ? place : `forecast for ${place}`));
-    marker.setAttribute("transform", `translate(${scale.x(x)} ${scale.y(y)})`);
+    fill(readout, h("strong", {}, error ? `${text} ± ${format(error)}` : text), " ", muted(isForecast ? `forecast for ${place}` : place));
   }
 
-  new ResizeObserver(([{ contentRect }]) => {
-    if (contentRect.width === 0) return;
-    const frame = axes([...all, ...(spec.span ?? []).map((x) => ({ x, y: 0 }))], axis, format, contentRect.width, height);
-    scale = frame.scale;
-    const events = (spec.marks ?? []).map(({ x, text }) =>
-      svg("path", { class: "event", d: `M${scale.x(x)} ${MARGIN.top}V${height - MARGIN.bottom}` }, svg("title", {}, `${time(x)}: ${text}`)),
-    );
-    fill(picture, ...frame.parts, ...(Array.isArray(axis) ? bars(points, scale) : lines(spec, scale)), ...events, marker);
-    pick(picked);
-  }).observe(figure);
-  figure.addEventListener("pointermove", ({ clientX }) => {
-    const left = clientX - picture.getBoundingClientRect().left;
-    const distances = all.map((it) => Math.abs(scale.x(it.x) - left));
-    pick(distances.indexOf(Math.min(...distances)));
-  });
-  figure.addEventListener("pointerleave", () => pick(latest));
-  figure.addEventListener("keydown", (event) => {
-    const target = { ArrowLeft: picked - 1, ArrowRight: picked + 1, Home: 0, End: all.length }[event.key];
+  /** @param {uPlot} plot */
+  function placeMarkers(plot) {
+    markers.forEach((marker, index) => {
+      const left = plot.valToPos(marks[index].x, "x");
+      marker.hidden = left < 0 || left > plot.bbox.width / uPlot.pxRatio + 1;
+      marker.style.left = `${left}px`;
+    });
+  }
+
+  /** @param {KeyboardEvent} event */
+  function onKey(event) {
+    const current = filled.indexOf(picked);
+    const target = { ArrowLeft: current - 1, ArrowRight: current + 1, Home: 0, End: filled.length }[event.key];
     if (target === undefined) return;
     event.preventDefault();
-    pick(target);
-  });
-  pick(latest);
+    const index = filled[Math.max(0, Math.min(target, filled.length - 1))];
+    element.plot?.setCursor({ left: element.plot.valToPos(slots[index].x, "x"), top: 0 }, false);
+    show(index);
+  }
+
+  /** @type {uPlot.Hooks.Arrays} */
+  const hooks = {
+    init: [(plot) => plot.over.append(...markers)],
+    draw: [placeMarkers],
+    setCursor: [(plot) => show(plot.cursor.idx ?? latest)],
+  };
+  const ends = [...points, ...forecast].map((point) => point.x);
+  const padding = Array.isArray(axis) || ends.every((x) => x === ends[0]) ? 0.5 : 0;
+  const whole = { min: Math.min(...ends) - padding, max: Math.max(...ends) + padding };
+  const element = new Plot({ ...optionsOf(spec), hooks }, columnsOf(slots), shared, whole);
+  element.ariaHidden = "true";
+  const figure = h("figure", { class: "chart", tabindex: 0, "aria-label": `${label}. The arrow keys read its values.` }, readout, element);
+  figure.addEventListener("keydown", onKey);
+  show(latest);
   return figure;
 }
 
-/** The next of 1, 2, 5, 10, 20 and so on. @param {number} least */
-function roundStep(least) {
-  const power = 10 ** Math.floor(Math.log10(least));
-  return power * ([1, 2, 5].find((it) => it * power >= least) ?? 10) || 1;
-}
-
-/** @param {number} step @param {number} low @param {number} high */
-function multiples(step, low, high) {
-  const tolerance = 1e-9;
-  const first = Math.ceil(low / step - tolerance);
-  return Array.from({ length: Math.floor(high / step + tolerance) - first + 1 }, (_, at) => (first + at) * step);
-}
-
-/** @param {Chart["axis"]} axis @param {number} low @param {number} high @param {number} count @returns {[number, string][]} */
-function horizontalTicks(axis, low, high, count) {
-  const least = (high - low) / count;
-  if (Array.isArray(axis)) {
-    const labels = axis.map((it) => shorten(it, LABEL_LENGTH));
-    const widthShare = Math.max(...labels.map((it) => it.length + 2)) / LABEL_LENGTH;
-    return multiples(Math.ceil(least * widthShare), low, high).map((it) => [it, labels[it]]);
-  }
-  if (axis === "number") return multiples(roundStep(least), low, high).map((it) => [it, String(Number(it.toPrecision(12)))]);
-  const step = TIME_STEPS.find((it) => it >= least) ?? roundStep(least / DAY) * DAY;
-  const zone = new Date(high).getTimezoneOffset() * MINUTE;
-  return multiples(step, low - zone, high - zone).map((it) => {
-    const local = new Date(it);
-    const year = high - low > 300 * DAY ? "numeric" : undefined;
-    const day = local.toLocaleDateString("en", { year, month: "short", day: "numeric", timeZone: "UTC" });
-    return [it + zone, it % DAY === 0 ? day : local.toISOString().slice(11, 16)];
+/** The points and the forecast in the order of x, with a gap wherever a step is missing. @param {Chart} spec @returns {Slot[]} */
+function slotsOf({ points, forecast = [], step = Infinity }) {
+  const last = points.at(-1)?.x ?? -Infinity;
+  const measured = points.flatMap((point, index) => {
+    const before = points[index - 1];
+    return before && point.x - before.x > step ? [{ x: before.x + step }, { x: point.x, point }] : [{ x: point.x, point }];
   });
+  // The forecast begins with the present hour, whose first minutes are measured already.
+  return [...measured, ...forecast.filter((point) => point.x > last).map((point) => ({ x: point.x, point, isForecast: true }))];
 }
 
-/** @param {Point[]} points @param {Chart["axis"]} axis @param {(y: number) => string} format @param {number} width @param {number} height */
-function axes(points, axis, format, width, height) {
-  const [xs, ys] = [points.map((it) => it.x), points.map((it) => it.y + (it.error ?? 0))];
-  const padding = Array.isArray(axis) || xs.every((it) => it === xs[0]) ? 0.5 : 0;
-  const [left, right] = [Math.min(...xs) - padding, Math.max(...xs) + padding];
-  const [least, most] = [Math.min(0, ...ys), Math.max(0, ...ys)];
-  const step = roundStep((most - least) / (height / 35));
-  const bottom = Math.floor(least / step) * step;
-  const top = Math.max(Math.ceil(most / step) * step, bottom + step);
-  const [innerWidth, innerHeight] = [width - MARGIN.left - MARGIN.right, height - MARGIN.top - MARGIN.bottom];
-  /** @type {Scale} */
-  const scale = {
-    x: (value) => MARGIN.left + (innerWidth * (value - left)) / (right - left || 1),
-    y: (value) => MARGIN.top + (innerHeight * (top - value)) / (top - bottom),
+/** x, the measured values, the forecast, and the upper and the lower bound of that. @param {Slot[]} slots @returns {uPlot.AlignedData} */
+function columnsOf(slots) {
+  /** @param {number} errors how many times the error is added */
+  const expected = (errors) =>
+    slots.map(({ point, isForecast }) => (point && isForecast ? Math.max(point.y + errors * (point.error ?? 0), 0) : null));
+  const measured = slots.map(({ point, isForecast }) => (point && !isForecast ? point.y : null));
+  return [slots.map((slot) => slot.x), measured, expected(0), expected(1), expected(-1)];
+}
+
+/** @param {Chart} spec @returns {Omit<uPlot.Options, "width">} */
+function optionsOf({ axis, format = compact, height = 150 }) {
+  const noPoints = { show: false };
+  /** @type {uPlot.Series} */
+  const measured = Array.isArray(axis)
+    ? { paths: uPlot.paths.bars?.({ size: [0.7, 64] }), fill: themed("blue"), width: 0, points: noPoints }
+    : { stroke: themed("blue"), fill: themed("blue", 0.12), width: 1.6, points: { show: false, filter: isolatedPoints, size: 4, fill: themed("blue") } };
+  const bound = { stroke: "transparent", points: noPoints };
+  const labels = { stroke: themed("muted"), font: FONT, ticks: { show: false } };
+  return {
+    height,
+    ms: 1,
+    padding: [8, 24, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, points: { show: false } },
+    series: [{}, measured, { stroke: themed("brass"), width: 1.6, dash: [4, 4], points: noPoints }, bound, bound],
+    bands: [{ series: [3, 4], fill: themed("brass", 0.2) }],
+    scales: { x: { time: axis === "time" }, y: { range: (_plot, least, most) => rangeWithZero(least ?? 0, most ?? 0) } },
+    axes: [
+      { ...labels, ...horizontalLabels(axis), size: 24, grid: { show: false } },
+      { ...labels, size: 62, space: 28, grid: { stroke: themed("line"), width: 1 }, values: (_plot, splits) => splits.map(format) },
+    ],
   };
-  const rules = multiples(step, bottom, top).flatMap((it) => [
-    svg("path", { class: "rule", d: `M${MARGIN.left} ${scale.y(it)}h${innerWidth}` }),
-    svg("text", { x: MARGIN.left - 8, y: scale.y(it) + 4, "text-anchor": "end" }, format(it)),
-  ]);
-  const ticks = horizontalTicks(axis, left, right, Math.max(innerWidth / LABEL_WIDTH, 4));
-  const labels = ticks.map(([at, text]) => svg("text", { x: scale.x(at), y: height - 5, "text-anchor": "middle" }, text));
-  return { scale, parts: [...rules, ...labels] };
 }
 
-/** @param {Point[]} points @param {Scale} scale */
-function bars(points, { x, y }) {
-  const width = Math.min(0.7 * (x(1) - x(0)), 64);
-  return points.map((it) => svg("rect", { x: x(it.x) - width / 2, y: y(Math.max(it.y, 0)), width, height: Math.abs(y(it.y) - y(0)) }));
+/** The points without a neighbour, which no line would show. @param {uPlot} plot @param {number} series */
+function isolatedPoints({ data }, series) {
+  const values = data[series];
+  /** @param {number} index */
+  const isEmpty = (index) => (values[index] ?? null) === null;
+  return Array.from(values, (_value, index) => index).filter((index) => !isEmpty(index) && isEmpty(index - 1) && isEmpty(index + 1));
 }
 
-/** @param {Chart} spec @param {Scale} scale */
-function lines({ points, forecast = [], step = Infinity }, { x, y }) {
-  /** @param {Point[]} run */
-  const path = (run) => `M${run.map((it) => `${x(it.x).toFixed(1)} ${y(it.y).toFixed(1)}`).join("L")}h0`;
-  /** @param {number} sign */
-  const bound = (sign) => forecast.map((it) => ({ x: it.x, y: Math.max(it.y + sign * (it.error ?? 0), 0) }));
-  const starts = points.flatMap((it, at) => (at === 0 || it.x - points[at - 1].x > step ? [at] : []));
-  const runs = starts.map((start, at) => points.slice(start, starts[at + 1]));
-  return [
-    svg("path", { class: "area", d: runs.map((run) => `${path(run)}V${y(0)}H${x(run[0].x)}Z`).join("") }),
-    svg("path", { class: "line", d: runs.map(path).join("") }),
-    forecast.length > 0 && svg("path", { class: "area forecast", d: path([...bound(1), ...bound(-1).reverse()]) }),
-    forecast.length > 0 && svg("path", { class: "line forecast", d: path(forecast) }),
-  ];
+/** @param {number} least @param {number} most @returns {uPlot.Range.MinMax} */
+function rangeWithZero(least, most) {
+  return least === 0 && most === 0 ? [0, 1] : [Math.min(0, 1.05 * least), Math.max(0, 1.05 * most)];
+}
+
+/** @param {Chart["axis"]} axis @returns {uPlot.Axis} */
+function horizontalLabels(axis) {
+  if (axis === "number") return { space: 70, values: (_plot, splits) => splits.map((x) => String(Number(x.toPrecision(12)))) };
+  if (axis === "time") return { space: 60, values: (_plot, splits) => splits.map((x) => timeLabel(x, (splits.at(-1) ?? x) - splits[0])) };
+  const names = axis.map((name) => shorten(name, LABEL_LENGTH));
+  const space = CHARACTER_WIDTH * (2 + Math.max(...names.map((name) => name.length)));
+  return { space, incrs: [1, 2, 5, 10, 20, 50, 100], values: (_plot, splits) => splits.map((index) => names[index] ?? "") };
+}
+
+/** The day at midnight, and else the time of day. @param {number} x @param {number} span the milliseconds that the axis shows */
+function timeLabel(x, span) {
+  const clock = time(x).slice(11).replace(/:00$/, "");
+  if (clock !== "00:00") return clock;
+  return new Date(x).toLocaleDateString("en", span > 300 * DAY ? { year: "numeric", month: "short" } : { month: "short", day: "numeric" });
 }

@@ -21,7 +21,10 @@ export const compact = ifKnown(COMPACT.format);
 export const percent = ifKnown((share) => `${number(Math.round(1000 * share) / 10)} %`);
 export const bytes = inUnits({ B: 1, kB: 1e3, MB: 1e6, GB: 1e9, TB: 1e12 });
 /** Takes milliseconds. */
-export const duration = inUnits({ µs: 1e-3, ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
+export const duration = inUnits({ µs: 1e-3, ms: 1, s: 1e3, min: 6e4, h: 36e5, days: 864e5 });
+
+/** A count with its noun, as in "2 alerts". @param {Figure} count @param {string} one */
+export const counted = (count, one, several = `${one}s`) => `${number(count)} ${Number(count) === 1 ? one : several}`;
 
 /** Milliseconds since 1970 of a date or timestamp in SQL's ISO style, or NaN. Without a zone it is local. @param {string} text */
 export function parseTime(text) {

@@ -26,10 +26,7 @@ let instance;
 export function queryView() {
   const view = (instance ??= new QueryView());
   view.loadSchema();
-  queueMicrotask(() => {
-    view.editor.input.focus({ preventScroll: true });
-    view.editor.align();
-  });
+  queueMicrotask(() => view.editor.focus());
   return [view.element];
 }
 
@@ -40,7 +37,7 @@ export function openInEditor(sql) {
 }
 
 class QueryView {
-  editor = new Editor(loadDraft());
+  editor = new Editor(loadDraft(), { onChange: saveDraft, onRun: (onlyAtCaret) => this.#run(this.#chosen(onlyAtCaret)) });
   /** @type {AbortController | null} */
   #running = null;
   #tree = tree({ insert: (sql) => this.editor.insert(sql), preview: (sql) => this.#runReadOnly(sql) });
@@ -51,12 +48,11 @@ class QueryView {
   #starters = [
     button("Run", () => this.#run(this.#chosen(false)), { class: "primary", title: "Ctrl+Enter" }),
     button("Explain", () => this.#explain(false), { title: "Shows the plan without running the statement" }),
-    button("Analyze", () => this.#explain(true), { title: "Runs the query read-only, and shows its plan with actual rows" }),
+    button("Analyze", () => this.#explain(true), { title: "Runs the query read-only, and shows the rows and the time of each operator" }),
     button("Ask", () => this.#running || openAsk({ runReadOnly: (sql) => this.#runReadOnly(sql), edit: (sql) => this.editor.append(sql) })),
   ];
 
   constructor() {
-    const { input } = this.editor;
     const history = button("History", () => openHistory((sql) => this.editor.append(sql)));
     this.element = h(
       "div",
@@ -65,17 +61,11 @@ class QueryView {
       h(
         "section",
         { class: "card", "aria-label": "Editor" },
-        this.editor.element,
+        this.editor,
         bar(...this.#starters, this.#cancel, this.#outcome, history),
       ),
       h("section", { class: "card stack", "aria-label": "Results" }, this.#error, this.#result),
     );
-    input.addEventListener("input", () => saveDraft(input.value));
-    input.addEventListener("keydown", (event) => {
-      if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
-      event.preventDefault();
-      if (!event.repeat) this.#run(this.#chosen(event.shiftKey));
-    });
   }
 
   async loadSchema() {
@@ -89,7 +79,8 @@ class QueryView {
 
   /** The selected statements. Without a selection, all or the one at the caret. @param {boolean} onlyAtCaret */
   #chosen(onlyAtCaret) {
-    const { value, selectionStart: from, selectionEnd: to } = this.editor.input;
+    const { value } = this.editor;
+    const { from, to } = this.editor.selection;
     if (from < to) return split(value.slice(from, to)).map((it) => ({ ...it, start: from + it.start }));
     const all = split(value);
     const current = statementAt(all, from);
@@ -129,7 +120,7 @@ class QueryView {
     this.#execute(analyze ? [] : [statement], EXPLAIN.length, async (signal) => {
       // The route refuses statements with effects, which EXPLAIN ANALYZE would commit.
       const { rows } = analyze
-        ? await (await call("explain", { sql, analyze, format: "json", rows: "texts" }, signal)).json()
+        ? await (await call("explain", { sql, analyze, timing: true, format: "json", rows: "texts" }, signal)).json()
         : await query(EXPLAIN + sql, { signal });
       return { summary: analyze ? "EXPLAIN ANALYZE" : "EXPLAIN", content: [planPicture(rows.join("\n"))] };
     });
@@ -142,7 +133,7 @@ class QueryView {
    */
   async #execute(statements, prefixLength, work) {
     if (this.#running) return;
-    const [controller, begun, text] = [new AbortController(), performance.now(), this.editor.input.value];
+    const [controller, begun, text] = [new AbortController(), performance.now(), this.editor.value];
     this.#setRunning(controller);
     fill(this.#outcome, "Running…");
     fill(this.#error);
@@ -159,8 +150,8 @@ class QueryView {
       fill(this.#outcome, controller.signal.aborted ? "Cancelled, unless it was already committing" : failure);
       if (!controller.signal.aborted) fill(this.#error, describe(error, place?.excerpt));
       // A selection stays: without it the next Run would run everything.
-      const { value, selectionStart, selectionEnd } = this.editor.input;
-      if (place && value === text && selectionStart === selectionEnd) this.editor.select(place.offset);
+      const { value, selection } = this.editor;
+      if (place && value === text && selection.from === selection.to) this.editor.select(place.offset, place.offset);
     }
     this.#setRunning(null);
   }

@@ -29,9 +29,10 @@ pub(super) fn reset(arguments: &Arguments) -> String {
 }
 
 pub(super) async fn explain(caller: &mut Caller, arguments: &Arguments) -> Result<Response, Failure> {
-    let [analyze, why] = ["analyze", "why"].map(|it| arguments.get(it).unwrap_or("false"));
+    let [analyze, timing, why] =
+        ["analyze", "timing", "why"].map(|name| arguments.get(name).unwrap_or("false"));
     let (format, sql) = (arguments.get("format").unwrap_or("text"), arguments.required("sql"));
-    let head = format!("EXPLAIN (ANALYZE {analyze}, WHY {why}, FORMAT {format}) ");
+    let head = format!("EXPLAIN (ANALYZE {analyze}, TIMING {timing}, WHY {why}, FORMAT {format}) ");
     let work =
         Work { settings: vec![queries_only()], ..arguments.work(vec![Sql::new(format!("{head}{sql}"))]) };
     caller.answer(work).await.map_err(|Failure { error, .. }| {

@@ -102,6 +102,7 @@ pub(super) static ROUTES: &[Route] = {
         route("POST /explain", "explain", "The plan of a query", Handler::Explain).taking(&[
             required("sql", Kind::Text, "A query."),
             optional("analyze", Kind::Boolean, "Run it, and measure."),
+            optional("timing", Kind::Boolean, "With analyze, show the time of each operator."),
             optional("why", Kind::Boolean, "Show the plans that lost."),
             optional("format", Kind::OneOf(&["text", "json"]), "By default text."),
         ]),

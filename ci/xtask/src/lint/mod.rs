@@ -14,6 +14,7 @@ use selection::Check;
 
 /// The folder of the pinned versions and the lists of exceptions.
 const FOLDER: &str = "ci/lint";
+const CONSOLE_LIBRARIES: &str = "server/page/vendor";
 const CONDA_PACKAGES: [&str; 2] = ["actionlint=1.7.12", "shellcheck=0.11.0"];
 
 /// Runs every check, also after one has failed, so that one run shows all findings.
@@ -46,11 +47,15 @@ fn check_javascript(tree: &Tree) -> Result<Outcome, Failure> {
     if !npm::is_installed() {
         return Err(Failure::new("ESLint and tsc need Node 26 with npm"));
     }
-    let eslint = program("node").args([install_node_modules()?.join("eslint/bin/eslint.js")]);
+    let eslint =
+        program("node").args([install_node_modules(FOLDER, "node-lint")?.join("eslint/bin/eslint.js")]);
     // ESLint only warns of a file that no part of its configuration matches.
     let eslint = eslint.args(["--max-warnings", "0", "--config", &format!("{FOLDER}/eslint.config.js")]);
     let tsc = program("node").args([format!("{FOLDER}/tsc.js")]);
-    combine([run_on("ESLint", eslint, &linted), run_on("tsc", tsc, &typed)])
+    // tsc reads the types of the console's libraries from their packages.
+    install_node_modules(CONSOLE_LIBRARIES, "node-console")?;
+    let bundles = program("node").args([&format!("{CONSOLE_LIBRARIES}/build.js"), "--check"]);
+    combine([run_on("ESLint", eslint, &linted), run_on("tsc", tsc, &typed), bundles.run()])
 }
 
 fn check_shell_and_workflows(tree: &Tree) -> Result<Outcome, Failure> {
@@ -67,9 +72,9 @@ fn check_shell_and_workflows(tree: &Tree) -> Result<Outcome, Failure> {
 
 /// Installs the npm packages below the target folder, and links them to where the configuration and editors
 /// look for them. Returns the link.
-fn install_node_modules() -> Result<PathBuf, Failure> {
-    let installed = npm::install(FOLDER, "node-lint")?.join("node_modules");
-    let link = Path::new(FOLDER).join("node_modules");
+fn install_node_modules(folder: &str, name: &str) -> Result<PathBuf, Failure> {
+    let installed = npm::install(folder, name)?.join("node_modules");
+    let link = Path::new(folder).join("node_modules");
     let failure = |error| Failure::new(format!("{}: {error}", link.display()));
     // An earlier link is removed without being followed, as is a folder that `npm install` has left.
     if link.symlink_metadata().is_ok() {

@@ -42,7 +42,7 @@ impl Request {
                 json!({ "results": results_of(connection, self.statements.iter().map(|statement| &*statement.sql))? })
             }
             "explain" => {
-                const HEAD: &str = "EXPLAIN (ANALYZE, FORMAT JSON) ";
+                const HEAD: &str = "EXPLAIN (ANALYZE, TIMING, FORMAT JSON) ";
                 connection.set(Settings::SANDBOX, "queries")?;
                 result_of(connection, &format!("{HEAD}{}", self.sql), &[]).map_err(|error| {
                     let position =

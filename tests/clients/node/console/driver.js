@@ -17,7 +17,7 @@ export const browser = await puppeteer.launch({
   timeout: 120_000,
 });
 export const [page] = await browser.pages();
-/** Exceptions, violations of the Content-Security-Policy, and malformed SVG. Failed requests are expected. */
+/** Exceptions, and violations of the Content-Security-Policy. Failed requests are expected. */
 export const errors = [];
 page.setDefaultTimeout(WAIT_MS);
 page.on("pageerror", (error) => errors.push(error.stack));
@@ -37,8 +37,10 @@ export async function eventually(check) {
 /** The texts of the visible matches, joined by "|". */
 export const shown = (selector) =>
   page.evaluate((query) => {
-    const visible = [...document.querySelectorAll(query)].filter((it) => it.checkVisibility());
-    return visible.map((it) => (it.matches("textarea, input, select") ? it.value : it.textContent)).join("|");
+    // The editor's parts are in its shadow root.
+    const roots = [document, document.querySelector("#sql")?.shadowRoot];
+    const visible = roots.flatMap((root) => [...(root?.querySelectorAll(query) ?? [])]).filter((it) => it.checkVisibility());
+    return visible.map((it) => (it.matches("#sql, input, select") ? it.value : it.textContent)).join("|");
   }, selector);
 
 export const sees = (selector, expected) =>

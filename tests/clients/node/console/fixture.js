@@ -8,8 +8,8 @@ import { browser, errors, page, sees, signIn } from "./driver.js";
 export const { CONSOLE_TOKEN: token, PGDATABASE: database } = process.env;
 const clients = [];
 
-export async function connect() {
-  const client = new pg.Client();
+export async function connect(name = database) {
+  const client = new pg.Client({ database: name });
   // Some tests terminate their sessions.
   client.on("error", () => {});
   await client.connect();

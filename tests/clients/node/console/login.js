@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkAccessibility, click, fill, labelled, page, press, run, sees, signIn, visit } from "./driver.js";
-import { database, db } from "./fixture.js";
+import { connect, database, db, token, value } from "./fixture.js";
 
 await db.query("CREATE ROLE ann LOGIN PASSWORD 'first'");
 const stored = () => page.evaluate(() => JSON.stringify([localStorage, sessionStorage]));
@@ -34,6 +34,17 @@ test("signing out forgets the token and the history", async () => {
   await sees("#login", /Token/);
   assert.doesNotMatch(await stored(), /current_database|token/);
   await checkAccessibility();
+});
+
+test("without a database, the console opens on the busiest", async () => {
+  await db.query("CREATE DATABASE busy");
+  const client = await connect("busy");
+  const others = await value("SELECT sum(busy_ms) / 1000 FROM orrery.usage");
+  await client.query("SELECT pg_sleep($1)", [Number(others) + 2]);
+  await signIn({ token });
+  await sees("header select", "busy");
+  await click("Sign out");
+  await sees("#login", /Token/);
 });
 
 test("a token for metrics gets the views that need no SQL", async () => {

@@ -55,6 +55,11 @@ test("a decision is replayed and reverted", async () => {
   await click("Tune now");
   await confirm("Tune");
   const id = await value("SELECT id FROM orrery.decisions WHERE kind = 'create index'");
+  await sees(`${labelled("Decision log")} td.wide`, /^Built an index on visits\..*For: SELECT id FROM visits WHERE customer = .*It ran: CREATE INDEX/i);
+  for (let customer = 0; customer < 10; customer++) await db.query(`SELECT id FROM visits WHERE customer = ${100 + customer}`);
+  await visit("Overview");
+  await sees(`${labelled("What did self-tuning gain?")} .answer`, /^About .* on 1 statement\.SELECT id FROM visits.*over 10 calls/i);
+  await visit("Tuning");
   await click(`Replay decision ${id}`);
   await sees("dialog tr", /CREATE INDEX [^|]*wonwins/);
   await press("Escape");
@@ -78,6 +83,8 @@ test("schema advice is found on request, and applied", async () => {
 
 test("an alert's advice is applied", async () => {
   const id = await value("SELECT id FROM orrery.alerts WHERE kind = 'sequence'");
+  await visit("Overview");
+  await sees(`${labelled("Is anything wrong?")} .answer`, /^Yes, .*sequence: .*tickets/);
   await visit("Alerts");
   await click("Refresh");
   await sees(".alert h3", /sequence: .*tickets/);
@@ -86,6 +93,17 @@ test("an alert's advice is applied", async () => {
   await click(`Apply the advice of alert ${id}`);
   await confirm("Apply");
   assert.equal(await value("SELECT max_value > 1000 FROM pg_sequences WHERE sequencename = 'tickets'"), true);
+});
+
+test("a failing job is named with its error", async () => {
+  await db.query(`CREATE TABLE divisors (id int PRIMARY KEY, n int);
+    CREATE MATERIALIZED VIEW quotients WITH (incremental) AS SELECT id, 1 / n AS q FROM divisors`);
+  await db.query("INSERT INTO divisors VALUES (1, 0)");
+  await visit("Jobs");
+  await sees("tbody tr:first-child", /quotients.*in a row.*division by zero \(22012\)/);
+  await visit("Overview");
+  await sees(`${labelled("Is anything wrong?")} a`, /quotients is failing/);
+  await db.query("DROP TABLE divisors CASCADE");
 });
 
 test("a waiter is shown below its blocker, and both can be ended", async () => {
@@ -130,11 +148,12 @@ test("settings are changed and reset, and a bad value is refused", async () => {
   await sees("dialog .error", /22023/);
 });
 
-test("a graph has its gaps and its forecast", async () => {
+test("graphs have gaps, a forecast and marks, and zoom together", async () => {
   // A forecast takes a day of history, so the page's queries are led to tables with the views' columns.
   await db.query(`CREATE TABLE metrics_history AS SELECT * FROM orrery.metrics_history LIMIT 0;
     CREATE TABLE forecasts AS SELECT * FROM orrery.forecasts LIMIT 0;
-    INSERT INTO metrics_history SELECT date_trunc('hour', now()) - n * interval '1h', 3600, 'statements', NULL, n FROM unnest('{1,2,5,6}'::int[]) n;
+    INSERT INTO metrics_history SELECT date_trunc('hour', now()) - n * interval '1h', 3600, metric, NULL, n
+      FROM unnest('{1,2,5,6}'::int[]) n, unnest('{statements,errors}'::text[]) metric;
     INSERT INTO forecasts SELECT now() + n * interval '1h', 'statements', NULL, 10 * n, 3 FROM generate_series(1, 24) n`);
   await page.evaluate(() => {
     const send = window.fetch;
@@ -142,12 +161,28 @@ test("a graph has its gaps and its forecast", async () => {
   });
   await visit("Overview");
   await click("Week");
-  const strokes = () => page.$$eval(".chart .line", (all) => all.map((it) => it.getAttribute("d").replace(/[^ML]/g, "")));
-  await eventually(async () => assert.deepEqual(await strokes(), ["MLML", `M${"L".repeat(23)}`]));
+  const drawn = () => page.$eval("orrery-plot", ({ plot }) => plot.data.slice(1, 3).map((values) => values.map((y) => y ?? "-").slice(0, 6).join(" ")));
+  await eventually(async () => assert.deepEqual(await drawn(), ["6 5 - 2 1 -", "- - - - - 10"]));
+  assert.match(await page.$eval(".mark.of-alert", (mark) => mark.title), /[a-z]: /);
+  assert.match(await page.$eval(".mark.of-decision", (mark) => mark.title), /index on visits/);
   await page.focus(".chart");
   await press("ArrowRight");
   await sees("figcaption", /^10 ± 3 forecast for/);
   await checkAccessibility();
+
+  const spans = () => page.$$eval("orrery-plot", (all) => [...new Set(all.map(({ plot }) => plot.scales.x.max - plot.scales.x.min))]);
+  const [whole, ...others] = await spans();
+  assert.deepEqual(others, []);
+  const area = await page.$(".u-over");
+  await area.scrollIntoView();
+  const { x, y, width } = await area.boundingBox();
+  await page.mouse.move(x + width / 4, y + 30);
+  await page.mouse.down();
+  await page.mouse.move(x + width / 2, y + 30, { steps: 4 });
+  await page.mouse.up();
+  await eventually(async () => assert.deepEqual((await spans()).map((span) => Math.round(whole / span)), [4]));
+  await click("Zoom out");
+  await eventually(async () => assert.deepEqual(await spans(), [whole]));
   await page.reload();
 });
 
@@ -156,9 +191,9 @@ test("every view loads by its key, is accessible in the dark, and fits a phone",
   await page.setViewport({ width: 360, height: 700 });
   await page.reload();
   assert.equal(await page.$eval("html", (it) => getComputedStyle(it).colorScheme), "dark");
-  const views = ["Overview", "Query", "Statements", "Tuning", "Alerts", "Sessions", "Cluster", "Shards", "Settings"];
+  const views = ["Overview", "Query", "Statements", "Tuning", "Alerts", "Sessions", "Cluster", "Shards", "Settings", "Jobs"];
   for (const [at, view] of views.entries()) {
-    await press("Alt", "Shift", `Digit${at + 1}`);
+    await press("Alt", "Shift", `Digit${(at + 1) % 10}`);
     await sees("h1", view);
     await sees("[aria-busy]", "");
     assert.equal(await shown(".error"), "", view);

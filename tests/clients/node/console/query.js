@@ -35,14 +35,23 @@ test("the tree follows definitions, and works by keyboard", async () => {
 test("completion knows tables and aliases, and quotes names", async () => {
   await fill("#sql", "SELECT 'from' /* where */ FROM ");
   await page.keyboard.type("no");
-  await sees("#completions li", "notes table");
+  await sees("[role=option]", "notestable");
   await checkAccessibility();
   await press("Tab");
   await page.keyboard.type(" n\nwhere\nn.");
-  await sees("#completions li", 'id integer|body text|"order" integer');
+  await sees("[role=option] .cm-completionLabel", 'id|body|"order"');
   for (const key of ["ArrowUp", "Enter"]) await press(key);
   await sees("#sql", `SELECT 'from' /* where */ FROM notes n\nwhere\nn."order"`);
-  await sees(".editor .sql-keyword", "SELECT|FROM|where");
+  await sees(".cm-line .sql-keyword", "SELECT|FROM|where");
+});
+
+test("an edit can be undone, and Tab leaves the editor", async () => {
+  await fill("#sql", "SELECT 1");
+  await page.$eval("#sql", (editor) => editor.append("SELECT 2"));
+  await press("Control", "z");
+  await sees("#sql", "SELECT 1");
+  await press("Tab");
+  await sees(":focus", "Run");
 });
 
 test("a script is split as the server would split it, and shares a session", async () => {
@@ -58,7 +67,7 @@ test("a script is split as the server would split it, and shares a session", asy
 test("a script commits whole or not at all", async () => {
   await run("DELETE FROM notes;\nSELECT '😀', missing");
   await sees("#error", /LINE 2: SELECT '😀', missing\n {20}\^/);
-  assert.equal(await page.$eval("#sql", (it) => it.value.slice(it.selectionStart)), "missing");
+  assert.equal(await page.$eval("#sql", (it) => it.value.slice(it.selection.from)), "missing");
   for (const [script, code] of [
     ["BEGIN; DELETE FROM notes; ROLLBACK", /25000/],
     ["BEGIN; DELETE FROM notes; SELECT 1", /25000/],
@@ -76,7 +85,7 @@ test("keys run the statement at the caret, or the selection", async () => {
   await fill("#sql", "SELECT 11; DELETE FROM notes; SELECT 22");
   await press("Control", "Shift", "Enter");
   await sees("#result td", "22");
-  await page.$eval("#sql", (it) => it.setSelectionRange(0, 9));
+  await page.$eval("#sql", (it) => it.select(0, 9));
   await press("Control", "Enter");
   await sees("#result td", "11");
   assert.equal(await noteCount(), 1);
@@ -106,14 +115,14 @@ test("exports keep digits and defuse formulas", async () => {
 });
 
 test("a quick chart draws bars or a line", async () => {
-  for (const [rows, shape, count, first] of [
-    ["('a', -2.50), ('b', 7), ('c', NULL)", "rect", 2, "-2.50 a"],
-    ["(date '2024-03-02', 5), ('2024-03-01', 4)", ".line", 1, "4 2024-03-01"],
-    ["(0, 0)", ".line", 1, "0 0"],
+  for (const [rows, values, first] of [
+    ["('a', -2.50), ('b', 7), ('c', NULL)", [-2.5, 7], "-2.50 a"],
+    ["(date '2024-03-02', 5), ('2024-03-01', 4)", [4, 5], "4 2024-03-01"],
+    ["(0, 0)", [0], "0 0"],
   ]) {
     await run(`VALUES ${rows}`);
     await click("Chart");
-    await eventually(async () => assert.equal((await page.$$(`.chart ${shape}`)).length, count));
+    await eventually(async () => assert.deepEqual(await page.$eval("orrery-plot", ({ plot }) => plot.data[1]), values));
     await page.focus(".chart");
     await press("Home");
     await sees("figcaption", first);
@@ -122,7 +131,7 @@ test("a quick chart draws bars or a line", async () => {
 
 test("a plan is drawn, and drawing one changes nothing", async () => {
   await run("SELECT n FROM generate_series(1, 900) n WHERE n * 0 = 0 ORDER BY -n", "Analyze");
-  await sees("#error, .operator", /Sort Rows: 900.*× off/);
+  await sees("#error, .operator", /Sort Rows: 900.*\d (µs|ms|s) · [\d.]+ %.*× off/);
   await checkAccessibility();
   await run("SELECT * FROM notes", "Explain");
   await sees(".plan .facts", /Predicted Time\d/);
