@@ -71,6 +71,16 @@ pub const CONSOLE: Suite = Suite {
     selection: &["test_console.py", "test_monitoring.py"],
 };
 
+/// The manual's examples, its links, and the book.
+pub const MANUAL: Suite = Suite {
+    tools: &[
+        POSTGRES,
+        Debian(&["curl", "iproute2"]),
+        Conda { program: "mdbook", packages: &["mdbook=0.5.2"], variable: "MDBOOK_TOOLS" },
+    ],
+    selection: &["manual"],
+};
+
 /// Debezium, and logical replication under kills and failovers.
 pub const CHANGES: Suite = Suite {
     tools: &[POSTGRES, JAVA, Pip("tests/clients/changes/requirements.txt")],

@@ -46,6 +46,7 @@ pub const STEPS: &[Step] = &[
         suites::SHARDS.run_matching(Dev, "test_slt and (constraints/ or row_security)")
     }),
     Step::new("clients", || suites::DRIVERS.run(Dev)),
+    Step::new("manual", || suites::MANUAL.run(Dev)),
     Step::new("chaos-processes", || chaos(&["processes"])),
     Step::new("chaos-cluster", || chaos_in_namespaces("1")),
 ];

@@ -1,12 +1,14 @@
-//! Documents keep their word: a path that README, ARCHITECTURE or CONTRIBUTING names in backticks exists, and every
-//! direct dependency has its row in ARCHITECTURE's table. And a path's name is one that every system can have.
+//! Documents keep their word: a path that one of the maps names in backticks exists, and every
+//! direct dependency has its row in the table of them. And a path's name is one that every system can have.
 
 use std::collections::BTreeSet;
 
 use super::tree::Tree;
 use crate::metadata::Metadata;
 
-const DOCUMENTS: [&str; 3] = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"];
+const DEPENDENCIES: &str = "docs/internals/dependencies.md";
+const DOCUMENTS: [&str; 5] =
+    ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/code-map.md", DEPENDENCIES];
 const FILE_ENDINGS: [&str; 8] = [".rs", ".md", ".toml", ".txt", ".yml", ".slt", ".csv", ".lock"];
 
 /// Checks the documents.
@@ -18,7 +20,7 @@ pub fn findings(tree: &Tree, metadata: &Metadata) -> Vec<String> {
             None => findings.push(format!("{name}: missing")),
         }
     }
-    if let Some(file) = tree.files.iter().find(|file| file.path == "ARCHITECTURE.md") {
+    if let Some(file) = tree.files.iter().find(|file| file.path == DEPENDENCIES) {
         findings.extend(missing_rows(&file.text, metadata));
     }
     findings
@@ -77,7 +79,7 @@ fn missing_rows(text: &str, metadata: &Metadata) -> Vec<String> {
     let has_row = |name: &&str| named.iter().any(|row| row == name || matches_family(row, name));
     let missing = wanted.iter().filter(|name| !has_row(name));
     missing
-        .map(|name| format!("ARCHITECTURE.md: no row for the dependency `{name}`: say why we have it"))
+        .map(|name| format!("{DEPENDENCIES}: no row for the dependency `{name}`: say why we have it"))
         .collect()
 }
 
