@@ -103,6 +103,11 @@ fn statement_lines(
             printer.tree(&plan.root, 0, 1, None);
         }
     }
+    if let Some(run) = run.filter(|_| options.timing)
+        && let Some(Line { what: What::Node(_, _, top), .. }) = printer.lines.first_mut()
+    {
+        top.include_whole_run((run.millis * 1000.0).round() as u64);
+    }
     printer.lines
 }
 

@@ -9,7 +9,9 @@ use crate::state::statement_log::LoggedStatement;
 use crate::state::statement_log::plan_history::PlanRecord;
 use orrery_learn::decision::Rule;
 use orrery_plan::Outline;
-use std::collections::BTreeMap;
+use orrery_types::catalog::Catalog;
+use orrery_types::names;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(super) struct Gain {
@@ -45,9 +47,18 @@ impl Gain {
 }
 
 /// The statements that have run since a change, with the greatest saving first.
-pub(super) fn all(tuner: &Tuner) -> Vec<Gain> {
+pub(super) fn all(tuner: &Tuner, catalog: &Catalog) -> Vec<Gain> {
+    // A user may have dropped an index or its table, or renamed the index to own it. No decision records that.
+    let indexes = catalog.tables.values().flat_map(|table| &table.indexes);
+    let automatic = BTreeSet::from_iter(
+        indexes.filter(|index| index.is_automatic()).map(|index| names::last(&index.name)),
+    );
+    let is_in_force = |change: &Change| match &change.means {
+        Means::Index(name) => automatic.contains(name.as_str()),
+        Means::Replaced(_) => true,
+    };
     let mut by_statement: BTreeMap<u64, Vec<Change>> = BTreeMap::new();
-    for change in changes(tuner) {
+    for change in changes(tuner).into_iter().filter(is_in_force) {
         by_statement.entry(change.statement).or_default().push(change);
     }
     let gain_of = |logged: Arc<LoggedStatement>| gain(by_statement.get(&logged.id)?, logged);
@@ -56,7 +67,7 @@ pub(super) fn all(tuner: &Tuner) -> Vec<Gain> {
     gains
 }
 
-/// The changes that are in force, oldest first.
+/// The changes that no decision has undone, oldest first.
 fn changes(tuner: &Tuner) -> Vec<Change> {
     let state = tuner.state();
     let standing = state.decisions.all.iter().filter(|decision| decision.state == DecisionState::Done);

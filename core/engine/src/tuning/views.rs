@@ -56,7 +56,9 @@ pub(super) async fn rows(
         TuningView::MetricsHistory => Box::pin(tuner.history_rows(db, cx)).await?,
         TuningView::TunedSettings => tuner.setting_rows(&db.store),
         TuningView::Decisions => decisions(tuner),
-        TuningView::Gains => gains::all(tuner).into_iter().map(gain).collect(),
+        TuningView::Gains => {
+            gains::all(tuner, &*catalog_cache::newest(db, cx).await?).into_iter().map(gain).collect()
+        }
         TuningView::HotStatements => hot(log(tuner)),
         TuningView::Indexes => indexes(tuner, db, &*catalog_cache::newest(db, cx).await?),
         TuningView::PlanSamples => samples(tuner),

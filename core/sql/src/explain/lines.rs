@@ -53,6 +53,16 @@ pub(super) fn text(lines: &[Line], with_costs: bool) -> Vec<String> {
 }
 
 impl Figures {
+    /// Gives the top node the time that no operator has: that of the subqueries which run first, and that of writing rows.
+    pub(super) fn include_whole_run(&mut self, run_micros: u64) {
+        let own = self.time.unwrap_or(NodeTime { first_row_micros: 0, total_micros: 0 });
+        let outside_micros = run_micros.saturating_sub(own.total_micros);
+        self.time = Some(NodeTime {
+            first_row_micros: own.first_row_micros + outside_micros,
+            total_micros: own.total_micros + outside_micros,
+        });
+    }
+
     fn text(&self, with_costs: bool) -> String {
         let mut text = String::new();
         if with_costs {
@@ -61,15 +71,16 @@ impl Figures {
                 self.start, self.total, self.rows, self.width
             ));
         }
-        if let Some((rows, loops)) = self.actual {
-            let gap = if with_costs { " " } else { "  " };
-            let time = self.time.map_or_else(String::new, |time| {
-                format!("time={}..{} ", millis(time.first_row_micros), millis(time.total_micros))
-            });
-            text.push_str(&match loops {
-                0 => format!("{gap}(never executed)"),
-                loops => format!("{gap}(actual {time}rows={rows} loops={loops})"),
-            });
+        let time = self
+            .time
+            .map(|time| format!("time={}..{}", millis(time.first_row_micros), millis(time.total_micros)));
+        let counts = self.actual.map(|(rows, loops)| format!("rows={rows} loops={loops}"));
+        let measured = Vec::from_iter(time.into_iter().chain(counts));
+        let gap = if with_costs { " " } else { "  " };
+        if let Some((_, 0)) = self.actual {
+            text.push_str(&format!("{gap}(never executed)"));
+        } else if !measured.is_empty() {
+            text.push_str(&format!("{gap}(actual {})", measured.join(" ")));
         }
         text
     }

@@ -50,10 +50,44 @@ fn a_reverted_decision_gains_nothing() {
 }
 
 #[test]
+fn an_index_that_a_user_has_dropped_or_taken_over_gains_nothing() {
+    for change in ["drop index #", "alter index # rename to mine", "drop table orders"] {
+        let mut bench = tuned();
+        bench.run("tune");
+        let index = bench.value("select name from orrery.indexes");
+        bench.run(&change.replace('#', &index));
+        assert_eq!(bench.lines(GAINS), [""; 0], "{change}");
+    }
+}
+
+#[test]
 fn gains_are_hidden_from_a_role_that_may_not_read_statistics() {
     let mut bench = tuned();
     bench.run("create role ann; set role ann");
     assert_eq!(bench.lines(GAINS), [""; 0]);
+}
+
+/// The milliseconds of each timed node until its first row, and in all.
+fn times_of(plan: &[String]) -> Vec<(f64, f64)> {
+    Vec::from_iter(plan.iter().filter_map(|line| {
+        let (first_row, rest) = line.split_once("actual time=")?.1.split_once("..")?;
+        Some((first_row.parse().ok()?, rest.split([' ', ')']).next()?.parse().ok()?))
+    }))
+}
+
+#[test]
+fn the_top_nodes_time_includes_subqueries_and_writes() {
+    let mut bench = Bench::with_orders();
+    for statement in [
+        "select * from orders where id = (select max(total) from orders)",
+        "update orders set total = total + 1 where customer = 7",
+    ] {
+        let plan =
+            bench.timed(1000, &format!("explain (analyze, timing, costs off, summary off) {statement}"));
+        assert!(plan[0].contains("(actual time="), "{plan:#?}");
+        let totals = Vec::from_iter(times_of(&plan).into_iter().map(|(_, total)| total));
+        assert!(totals.len() > 1 && totals[1..].iter().all(|below| *below < totals[0]), "{plan:#?}");
+    }
 }
 
 #[test]
@@ -61,10 +95,7 @@ fn an_operators_time_includes_its_inputs() {
     const QUERY: &str = "select city, sum(total) from orders group by city order by 2";
     let mut bench = Bench::with_orders();
     let plan = bench.timed(1000, &format!("explain (analyze, timing, costs off, summary off) {QUERY}"));
-    let times = Vec::from_iter(plan.iter().filter_map(|line| {
-        let (first_row, rest) = line.split_once("actual time=")?.1.split_once("..")?;
-        Some((first_row.parse::<f64>().unwrap(), rest.split(' ').next()?.parse::<f64>().unwrap()))
-    }));
+    let times = times_of(&plan);
     assert_eq!(times.len(), 3, "{plan:#?}");
     assert!(times.iter().all(|(first_row, total)| 0.0 < *first_row && first_row <= total), "{plan:#?}");
     assert!(times.is_sorted_by(|(_, above), (_, below)| above > below), "{plan:#?}");
