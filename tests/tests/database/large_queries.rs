@@ -45,6 +45,22 @@ fn hashed_windows_give_what_sorted_ones_do() {
 }
 
 #[test]
+fn many_windows_are_computed_or_refused() {
+    let mut connection = database("create table w (a int); insert into w values (1)").connect();
+    let query = |count: usize| {
+        let calls = Vec::from_iter((0..count).map(|offset| format!("sum(a) over (order by a + {offset})")));
+        format!("select {} from w", calls.join(" + "))
+    };
+    assert_eq!(value(&mut connection, &query(64)), "64");
+    // A debug build would overflow its stack at a hundred.
+    let too_many = if cfg!(debug_assertions) { 100 } else { 401 };
+    assert_eq!(
+        connection.run(&query(too_many)).unwrap_err().code(),
+        orrerydb::SqlState::STATEMENT_TOO_COMPLEX
+    );
+}
+
+#[test]
 fn tables_that_threads_fill_give_what_one_does() {
     let mut connection = with_rows();
     for query in [

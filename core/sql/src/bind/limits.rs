@@ -17,7 +17,8 @@ const NODE_COUNT_FREE: usize = 1 << 19;
 const COPY_FACTOR_MAX: usize = 8;
 /// Planning, evaluating and dropping an expression recurse over it.
 const HEIGHT_MAX: usize = 4000;
-const WINDOW_COUNT_MAX: usize = 400;
+/// The planner recurses through the operators of each window, and a debug build has larger frames.
+const WINDOW_COUNT_MAX: usize = if cfg!(debug_assertions) { 64 } else { 400 };
 /// A call of a SQL function takes as much stack as so many levels of expressions.
 const CALL_LEVEL_COUNT: usize = 4;
 /// The constants that folding adds to a statement's plan.
