@@ -36,6 +36,9 @@ pub fn help(topic: &str) -> Result<String> {
     }
     // These words only choose a variant, as in CREATE UNIQUE INDEX.
     words.retain(|word| !matches!(*word, "OR" | "REPLACE" | "UNIQUE" | "TEMP" | "TEMPORARY" | "UNLOGGED"));
+    if let ["CREATE", "CONSTRAINT", ..] = words[..] {
+        words.remove(1);
+    }
     // Words after the statement's name are dropped one by one, so that `\h select * from t` finds SELECT.
     for count in (1..=words.len()).rev() {
         let begun = words[..count].join(" ");
@@ -43,8 +46,11 @@ pub fn help(topic: &str) -> Result<String> {
             Vec::from_iter(sections().filter(|section| section.statements.iter().any(|name| is_match(name))))
         };
         let mut found = matching(&|name| name == begun);
+        // A whole topic may end anywhere in a name. A part of one must match two words, as `rollback to first` does.
         if found.is_empty() && count == words.len() {
             found = matching(&|name| name.starts_with(&begun));
+        } else if found.is_empty() && count > 1 {
+            found = matching(&|name| name.starts_with(&format!("{begun} ")));
         }
         if !found.is_empty() {
             return Ok(Vec::from_iter(found.iter().map(shown)).join("\n"));
@@ -131,6 +137,8 @@ mod tests {
     #[test]
     fn a_topic_may_be_shorter_or_longer_than_a_name() {
         assert!(help("create unique index on t").unwrap().starts_with("CREATE INDEX"));
+        assert!(help("create constraint trigger").unwrap().starts_with("CREATE TRIGGER"));
+        assert!(help("rollback to first").unwrap().starts_with("SAVEPOINT"));
         assert!(help("trunc").unwrap().starts_with("TRUNCATE"));
         assert!(help("selcet").unwrap_err().to_string().ends_with("Perhaps you meant \\h SELECT."));
     }

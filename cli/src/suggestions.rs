@@ -1,7 +1,8 @@
 //! "Perhaps you meant": the names that are near one that a statement got wrong.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use orrery_types::names::quoted;
 use orrerydb::{SqlState, TableDescription};
 
 use crate::error::SqlError;
@@ -39,7 +40,7 @@ impl Unknown {
         let (start, _) = statement.char_indices().nth(error.position?.checked_sub(1)?)?;
         let (parts, rest) = qualified_name(&statement[start..])?;
         // The same code stands for a missing operator, whose position may be that of a word such as LIKE.
-        let is_call = rest.starts_with('(');
+        let is_call = rest.trim_start().starts_with('(');
         (missing != Missing::Function || is_call).then_some(Unknown { missing, parts })
     }
 
@@ -72,9 +73,10 @@ impl Unknown {
         )
     }
 
-    /// The hint for a missing function.
-    pub fn hint_among_functions<'n>(&self, functions: impl Iterator<Item = &'n str>) -> Option<String> {
-        hint("function", nearest(self.name(), functions).into_iter().map(quoted))
+    /// The hint for a missing function. `functions` maps each name to what must be typed to call it.
+    pub fn hint_among_functions(&self, functions: &BTreeMap<&str, &str>) -> Option<String> {
+        let found = nearest(self.name(), functions.keys().copied());
+        hint("function", found.into_iter().map(|name| functions[name].to_owned()))
     }
 }
 
@@ -100,13 +102,6 @@ pub fn nearest<'n>(word: &str, candidates: impl Iterator<Item = &'n str>) -> Vec
 fn hint(kind: &str, names: impl Iterator<Item = String>) -> Option<String> {
     let names = Vec::from_iter(names);
     (!names.is_empty()).then(|| format!("Perhaps you meant the {kind} {}.", names.join(" or ")))
-}
-
-/// The name as it must be typed.
-fn quoted(name: &str) -> String {
-    let is_plain = name.chars().all(|character| is_in_name(character) && !character.is_ascii_uppercase())
-        && !name.starts_with(|first: char| first.is_ascii_digit());
-    if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
 fn is_in_name(character: char) -> bool {

@@ -27,6 +27,10 @@ const FIRST_SALES: &str = "SELECT i.id, o.status FROM items i JOIN orders o ON o
 WHERE o.placed_at < (SELECT min(placed_at) + interval '2 days' FROM orders) ORDER BY i.id DESC LIMIT 10";
 const FIRST_SALES_RUN_COUNT: usize = 12;
 
+/// A decision that the reader can revert. Those about layouts cannot be reverted, nor can those that were undone.
+const FIRST_INDEX_IN_USE: &str = "SELECT id FROM orrery.decisions
+WHERE kind = 'create index' AND state IN ('on trial', 'done') ORDER BY id LIMIT 1";
+
 struct Shop {
     session: Box<dyn Session>,
     stream: Statements,
@@ -79,7 +83,11 @@ pub fn run(folder: &Path) -> Result<()> {
         "A statement took {first:.2} ms, and takes {last:.2} ms. The plot: {}",
         picture.display()
     ))?;
-    for sql in ["SELECT * FROM orrery.decisions", "REPLAY DECISION 1", "REVERT DECISION 1"] {
+    let mut suggestions = vec!["SELECT id, summary FROM orrery.decisions".to_owned()];
+    if let Some(decision) = rows(shop.session.as_mut(), FIRST_INDEX_IN_USE)?.first() {
+        suggestions.extend(["REPLAY", "REVERT"].map(|verb| format!("{verb} DECISION {}", decision[0])));
+    }
+    for sql in suggestions {
         say(format_args!("  {} {path} -c '{sql}'", program()))?;
     }
     shop.session.close()

@@ -204,7 +204,7 @@ impl Plan {
             names.insert(name.clone());
             if known.contains(name) {
                 self.notes.push(format!(
-                    "role \"{name}\" exists in the target, and keeps its attributes and memberships"
+                    "role \"{name}\" exists in the target, and keeps its password, attributes and memberships"
                 ));
             } else if let Err(error) = scratch.run(&role.create) {
                 self.losses.push(format!("role \"{name}\": {}", error.message()));

@@ -5,9 +5,10 @@
 use crate::common::run;
 
 const SCHEMA: &str = r#"
-    create table orders (id int, customer int, "createdAt" date); create table "Album" (id int, title text);
+    create table orders (id int, customer int, "createdAt" date, "user" text); create table "Album" (id int, title text);
     create schema archive; create table archive.invoices (id int);
-    create function net_price(int) returns int return 1"#;
+    create function net_price(int) returns int return 1;
+    create function archive.hidden(int) returns int return 1"#;
 
 fn hint(statement: &str) -> Option<String> {
     let home = tempfile::tempdir().unwrap();
@@ -32,6 +33,9 @@ fn a_near_name_is_suggested() {
         ("select lenght('a')", "function length"),
         ("select * from generate_serie(1, 2)", "function generate_series"),
         ("select netprice(1)", "function net_price"),
+        ("select usr from orders", "column \"user\""),
+        ("select coalese (1)", "function coalesce"),
+        ("select archive.hiden(1)", "function archive.hidden"),
     ] {
         assert_eq!(hint(statement), Some(format!("Perhaps you meant the {meant}.")), "{statement}");
     }

@@ -255,6 +255,14 @@ fn the_demo_of_tuning_builds_indexes_and_draws() {
     let picture = shown.lines().find_map(|line| line.split_once("The plot: ")).unwrap().1;
     let svg = std::fs::read_to_string(picture).unwrap();
     assert!(svg.matches("<polyline").count() == 2 && svg.contains(" built") && !svg.contains("NaN"), "{svg}");
+
+    let suggestions = Vec::from_iter(shown.lines().filter_map(|line| line.split_once(" -c '")));
+    assert_eq!(suggestions.len(), 3, "{shown}");
+    for (command, sql) in suggestions {
+        let file = command.rsplit(' ').next().unwrap();
+        let output = orrery(home.path()).args([file, "-c", sql.trim_end_matches('\'')]).output().unwrap();
+        assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+    }
 }
 
 #[test]

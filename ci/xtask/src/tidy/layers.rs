@@ -194,6 +194,7 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-learn",
             "orrery-server",
             "orrery-sim",
+            "orrery-types",
             "orrery-workload",
         ],
     ),
