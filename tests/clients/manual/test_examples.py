@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from subprocess import DEVNULL
 
 import pytest
 from pages import PAGES, Step, name_of, steps
@@ -46,7 +47,7 @@ def run_page(page_steps, folder):
     command = [*NAMESPACES, "bash", "page.sh", Path(os.environ["ORRERY"]).resolve()]
     with (folder / "output").open("w") as output:
         try:
-            status = subprocess.run(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=300).returncode
+            status = subprocess.call(command, cwd=folder, env=environment, stdin=DEVNULL, stdout=output, stderr=output, timeout=300)
         except subprocess.TimeoutExpired:
             status = "a timeout"
     outputs = (folder / "output").read_text().split(MARK)
