@@ -33,6 +33,7 @@ import psycopg
 import tpcc_schema
 from column_queries import DEVOPS_ROWS, DEVOPS_TABLES, FLIGHT_QUERIES, FLIGHTS, REPORTS, SCANS, devops_queries
 from engines import ServedSession
+from figure import Figure
 from tpcc import Terminal
 
 from server import Server, run
@@ -54,6 +55,8 @@ class Pair:
 
     def __init__(self, home: Path, args: argparse.Namespace, stack: ExitStack) -> None:
         self.home, self.rounds, self.program = home, args.rounds, args.orrery
+        # The milliseconds of CPU time of each query that was compared.
+        self.figures: list[Figure] = []
         self.server = Server(home, args.orrery.resolve())
         stack.callback(lambda: self.server.stop())
         self.server.command.append("--option=memory=4GB")
@@ -108,6 +111,7 @@ class Pair:
         if len(found) != len(expected) or not all(all(map(are_equal, a, b)) for a, b in zip(found, expected, strict=True)):
             raise SystemExit(f"the answers differ: {sql}\n{found[:3]}\n{expected[:3]}")
         ours, theirs = (statistics.median(it[side][0] for it in rounds[1:]) for side in (0, 1))
+        self.figures.append(Figure(name, 1000 * ours, 1000 * theirs))
         speedup = self.speedup(sql)
         report(name, 1000 * ours, 1000 * theirs, speedup=f"{speedup:.2f}")
         return ours / theirs, speedup
@@ -143,7 +147,9 @@ def scans(pair: Pair, args: argparse.Namespace) -> None:
         pair.both(f"UPDATE t SET c = c + 1 WHERE id % 20 = 0 AND id > {first} AND id <= {first + 100_000}")
     pair.settle()
     for name, sql in SCANS.items():
-        report(f"{name}, the first time after 5 % were updated", *(1000 * it for it in pair.both(sql)))
+        first_scan = Figure(f"{name}, the first time after 5 % were updated", *(1000 * seconds for seconds in pair.both(sql)))
+        pair.figures.append(first_scan)
+        report(*first_scan)
     # Scans that keep merging changes start a checkpoint.
     for _ in range(40):
         pair.on_ours(SCANS["sum"])
@@ -152,13 +158,13 @@ def scans(pair: Pair, args: argparse.Namespace) -> None:
         pair.compare(f"{name}, 40 scans later", sql)
 
 
-def tpch(scale: float, pair: Pair, _: argparse.Namespace) -> None:
+def tpch(scale: float, pair: Pair, args: argparse.Namespace) -> None:
     run("tpchgen-cli", "csv", "-s", scale, f"--output-dir={pair.home}")
     schema = re.findall(r'SCHEMA: &str = "(.*?)"', (ROOT / "tests/src/tpch.rs").read_text(), re.DOTALL)[0]
     pair.both(schema)
     name = f"TPC-H {scale}"
     pair.load(name, {it.stem: it for it in sorted(pair.home.glob("*.csv"))}, "")
-    summarise(name, [pair.compare(it.stem, it.read_text()) for it in sorted((SHARED / "corpora/tpch").glob("q??.sql"))])
+    summarise(name, [pair.compare(it.stem, it.read_text()) for it in sorted(args.tpch.glob("q??.sql"))])
 
 
 def flights(pair: Pair, args: argparse.Namespace) -> None:
@@ -246,6 +252,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--rows", type=int, default=10_000_000, help="of the scans")
     parser.add_argument("--scale", type=float, default=0.1, help="of the part tpch")
+    parser.add_argument("--tpch", type=Path, default=SHARED / "corpora/tpch", help="the folder with q01.sql to q22.sql")
     parser.add_argument("--years", type=int, default=15, help="of flights, 336,776 each")
     parser.add_argument("--folder", default="/var/tmp")
     args = parser.parse_args()

@@ -1,8 +1,8 @@
 """Runs the same work on Orrery and on PostgreSQL, and reads what it costs their servers from /proc."""
 
-import math
 import os
 import re
+import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -12,6 +12,7 @@ from pathlib import Path
 from threading import Event, Thread
 
 import psycopg
+from figure import Figure
 
 from server import Server
 
@@ -128,7 +129,8 @@ def transactions(sql: str, values: Sequence[Sequence[object]], size: int) -> lis
 class Comparison:
     def __init__(self, engines: list[Engine]) -> None:
         self.engines = engines
-        self.ratios: list[float] = []
+        # Each row's milliseconds of CPU time.
+        self.figures: list[Figure] = []
 
     def set_up(self, *steps: Step) -> None:
         for engine in self.engines:
@@ -140,7 +142,7 @@ class Comparison:
         own, peer = (min(costs, key=lambda cost: cost.cpu_seconds) for costs in zip(*measured, strict=True))
         if own.answer != peer.answer:
             raise SystemExit(f"{name}: Orrery answers {own.answer}, and PostgreSQL {peer.answer}")
-        self.ratios.append(own.cpu_seconds / peer.cpu_seconds)
+        self.figures.append(Figure(name, 1000 * own.cpu_seconds, 1000 * peer.cpu_seconds))
         read, written, peak = (round(count / MEGABYTE) for count in (own.read_bytes, own.written_bytes, own.peak_bytes))
         unit = f"CPU ms; Orrery's MB: {read} read, {written} written, {peak} at its peak"
         self.figure(name, [1000 * own.cpu_seconds, 1000 * peer.cpu_seconds], unit)
@@ -164,5 +166,5 @@ def compared(title: str, orrery: Path, memory_mb: int, parent: str) -> Iterator[
         comparison = Comparison([Engine(folder / name, program, memory_mb, stack) for name, program in programs.items()])
         print(f"\n{f'{title}, {memory_mb} MB of memory':48}   ratio    Orrery PostgreSQL")
         yield comparison
-        mean = math.prod(comparison.ratios) ** (1 / len(comparison.ratios))
-        print(f"{title}: geometric mean {mean:.2f}, worst {max(comparison.ratios):.2f}")
+        ratios = [figure.orrery / figure.peer for figure in comparison.figures]
+        print(f"{title}: geometric mean {statistics.geometric_mean(ratios):.2f}, worst {max(ratios):.2f}")

@@ -189,10 +189,14 @@ def bulk_changes(servers: list[Server]) -> Load:
     return lambda: [micros / BULK_ROW_COUNT for micros in cpu_micros(servers, partial(servers[0].run, *BULK))]
 
 
-def compare(name: str, measure: Callable[[list[float]], float], first: Load, second: Load) -> None:
-    """Runs two loads in turns, and prints their medians in microseconds and the ratio of those."""
+def in_turns(measure: Callable[[list[float]], float], first: Load, second: Load) -> list[float]:
+    """Runs two loads in turns, and returns their medians in microseconds."""
     rounds = [(measure(first()), measure(second())) for _ in range(ROUND_COUNT)]
-    above, below = (statistics.median(figures) for figures in zip(*rounds, strict=True))
+    return [statistics.median(figures) for figures in zip(*rounds, strict=True)]
+
+
+def compare(name: str, measure: Callable[[list[float]], float], first: Load, second: Load) -> None:
+    above, below = in_turns(measure, first, second)
     print(f"{name}: {above:.0f} / {below:.0f} µs = {above / below:.2f}", flush=True)
 
 

@@ -14,11 +14,13 @@ import re
 import statistics
 import time
 from collections import Counter
+from collections.abc import Iterator
 from importlib import import_module
 from random import Random
 from typing import Any
 
 import engines
+from figure import Figure
 
 from server import number, run
 
@@ -103,25 +105,31 @@ def compare_embedded(cursors: list[Any], sql: str, values: tuple[object, ...]) -
         raise SystemExit(f"{sql} with {values}: Orrery returns {ours}, SQLite {theirs}")
 
 
-def embedded(args: argparse.Namespace, statements: dict[str, str]) -> None:
+def measure_embedded(args: argparse.Namespace, statements: dict[str, str]) -> Iterator[Figure]:
+    """Yields the microseconds of CPU time for each statement."""
     workload = Workload(args.customers)
     # Imported here, since the served half needs neither module.
     orrery, sqlite = import_module("orrerydb").connect(autocommit=True), import_module("apsw").Connection(":memory:")
     orrery.executescript(workload.script() + "ANALYZE; SET orrery.result_cache = off")
     sqlite.execute(f"PRAGMA foreign_keys = on; {workload.script(is_sqlite=True)} ANALYZE")
-    cursors, ratios = [orrery.cursor(), sqlite.cursor()], []
-    print("| statement | Orrery, µs | SQLite, µs | Orrery's time / SQLite's |\n|---|---|---|---|")
+    cursors = [orrery.cursor(), sqlite.cursor()]
     for name, template in statements.items():
         sql = VARIABLE.sub("?", template)
         for _ in range(COMPARED_CALLS if has_rows(sql) else 0):
             compare_embedded(cursors, sql, workload.values(template))
         rounds = [[workload.values(template) for _ in range(args.calls)] for _ in range(args.rounds)]
         pairs = [[cpu_us(cursor, sql, calls) for cursor in cursors] for calls in rounds]
-        ours, theirs = map(statistics.median, zip(*pairs, strict=True))
-        ratios.append(ours / theirs)
-        print(f"| {name} | {ours:.1f} | {theirs:.1f} | {ratios[-1]:.2f} |", flush=True)
+        yield Figure(name, *map(statistics.median, zip(*pairs, strict=True)))
     compare_embedded(cursors, CHECKSUM, ())
     orrery.close()
+
+
+def embedded(args: argparse.Namespace, statements: dict[str, str]) -> None:
+    ratios = []
+    print("| statement | Orrery, µs | SQLite, µs | Orrery's time / SQLite's |\n|---|---|---|---|")
+    for figure in measure_embedded(args, statements):
+        ratios.append(figure.orrery / figure.peer)
+        print(f"| {figure.name} | {figure.orrery:.1f} | {figure.peer:.1f} | {ratios[-1]:.2f} |", flush=True)
     print(f"\nembedded: geometric mean {statistics.geometric_mean(ratios):.2f} × SQLite's time, worst {max(ratios):.2f}\n")
 
 

@@ -4,6 +4,7 @@
 //! It deliberately depends on none of our packages, so that it builds when they do not, and it never edits a source
 //! file except where a command says so (`tidy --shrink` lowers `ci/ratchet.txt`).
 
+mod bench_page;
 mod bindings;
 mod cargo_deny;
 mod clients;
@@ -48,6 +49,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   fuzz [pages|log|sql|protocol|neon|redis|rest|mysql|flight|ingest]... [--iterations N] [--seed S]
                      mutate data files, logs, statements and a client's messages
   bench ARGS...      run the benchmarks against the peers (the build of packages)
+  bench-page ARGS... measure one build beside SQLite, PostgreSQL and DuckDB, and write docs/benchmarks.md
   train              measure generated workloads, and train the cost model that ships (core/learn/model.bin)
   bench-js           run Orrery for JavaScript beside its peers from npm, in Node";
 
@@ -100,6 +102,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("sim", rest) => Checked.program("orrery-sim")?.args(rest).run(),
         ("fuzz", rest) => Checked.program("orrery-fuzz")?.args(rest).run(),
         ("bench-js", []) => bindings::javascript::bench(),
+        ("bench-page", rest) => bench_page::run(rest),
         ("bench", rest) => cargo(BENCH).args(rest).run(),
         ("train", []) => {
             let samples = [command::target_folder().join("plan-samples.jsonl")];

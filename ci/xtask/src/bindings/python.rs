@@ -121,7 +121,7 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
 }
 
 /// Builds the wheel in a profile, and installs it into a new environment of this name.
-fn install(profile: &str, name: &str) -> Result<PathBuf, Failure> {
+pub fn install(profile: &str, name: &str) -> Result<PathBuf, Failure> {
     // The tool that builds wheels may stay from run to run; the environment that they are installed into is new.
     let tools = target_folder().join("bindings/python-tools");
     let maturin = tools.join("bin/maturin");
