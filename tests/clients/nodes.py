@@ -2,12 +2,14 @@
 
 import json
 import os
+import random
 import secrets
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager, suppress
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -17,6 +19,9 @@ HOST = "127.0.0.1"
 NODES = (1, 2, 3)
 PATIENCE_SECONDS = 120
 T = TypeVar("T")
+# Linux gives outgoing connections the ports from 32768 on, so one of those might be taken before its node starts.
+# Each process goes through these in an order of its own, and so hands none out twice.
+PORTS = cycle(random.SystemRandom().sample(range(20_000, 32_000), 12_000))
 
 
 def until(look: Callable[[], T | None]) -> T:
@@ -28,9 +33,14 @@ def until(look: Callable[[], T | None]) -> T:
     return found
 
 
+def is_free(port: int) -> bool:
+    with suppress(OSError), socket.create_server((HOST, port)):
+        return True
+    return False
+
+
 def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server((HOST, 0))).getsockname()[1] for _ in range(count)]
+    return list(islice(filter(is_free, PORTS), count))
 
 
 class Cluster:

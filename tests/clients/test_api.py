@@ -68,7 +68,9 @@ def test_the_description_matches_the_routes_and_the_manual(site, description, ca
 
 def test_every_file_of_the_console_is_served(site):
     page = HERE / "../../server/page"
-    for file in [it for it in page.rglob("*") if it.suffix in (".html", ".css", ".js")]:
+    files = {file for file in page.rglob("*") if file.suffix in (".html", ".css", ".js") and "node_modules" not in file.parts}
+    # The script that makes the bundles is no part of the page.
+    for file in files - {page / "vendor/build.js"}:
         assert site.api.send("GET", f"/{file.relative_to(page)}".removesuffix("index.html")).status == 200, file
 
 

@@ -139,7 +139,8 @@ def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
         bounds, then = old.value(BOUNDS), old.value("SELECT now()::text")
         old.value("ERASE FROM near WHERE name = 'erased'")
         old.value("UPDATE spread SET n = 100")
-        for node in NODES:
+        # The archive's writer stops first, because it needs a majority to read the shards' last commits.
+        for node in sorted(NODES, key=lambda node: "a trial restore" not in old.log(node)):
             old.stop(node)
         done = old.orrery("restore", "archive", "--data", str(new.home / "data1"), "--to", then, "--shards")
         assert "database postgres loads its shards" in done.stdout, done.stderr
