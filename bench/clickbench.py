@@ -16,10 +16,10 @@ import statistics
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
-from typing import NamedTuple
 
 import duckdb
 from columns import Pair, Rows, are_equal
+from figure import Figure
 
 # Queries 40 and 41 look for these values.
 REFERER_HASH = 3594120000172545465
@@ -28,16 +28,8 @@ URL_HASH = 2868770270353813622
 FIRST_FILLER_SALT = 20
 
 
-class Timing(NamedTuple):
-    name: str
-    orrery_ms: float
-    duckdb_ms: float
-
-    def ratio(self) -> float:
-        return self.orrery_ms / self.duckdb_ms
-
-    def report(self) -> None:
-        print(f"| {self.name} | {self.orrery_ms:,.1f} | {self.duckdb_ms:,.1f} | {self.ratio():.2f} |", flush=True)
+def report(timing: Figure) -> None:
+    print(f"| {timing.name} | {timing.orrery:,.1f} | {timing.peer:,.1f} | {timing.orrery / timing.peer:.2f} |", flush=True)
 
 
 def uniform(salt: int, key: str = "hit") -> str:
@@ -128,15 +120,15 @@ def answers_agree(sql: str, found: Rows, expected: Rows) -> bool:
     return all(all(map(are_equal, ours, theirs)) for ours, theirs in pairs)
 
 
-def measure(pair: Pair, name: str, sql: str) -> Timing:
+def measure(pair: Pair, name: str, sql: str) -> Figure:
     # The run that checks the answers also warms the caches.
     _, found = pair.on_ours(sql)
     _, expected = pair.on_theirs(sql)
     if not answers_agree(sql, found, expected):
         raise SystemExit(f"the answers differ: {sql}\n{found[:3]}\n{expected[:3]}")
     ours, theirs = zip(*(pair.both(sql) for _ in range(pair.rounds)), strict=True)
-    timing = Timing(name, 1000 * statistics.median(ours), 1000 * statistics.median(theirs))
-    timing.report()
+    timing = Figure(name, 1000 * statistics.median(ours), 1000 * statistics.median(theirs))
+    report(timing)
     return timing
 
 
@@ -172,11 +164,11 @@ def main() -> None:
         load(pair, schema, args.rows)
         print(f"| CPU ms | Orrery | DuckDB {duckdb.__version__} | ratio |\n|---|---|---|---|")
         timings = [measure(pair, f"query {number}", sql) for number, sql in enumerate(queries)]
-    orrery_ms = statistics.geometric_mean(timing.orrery_ms for timing in timings)
-    duckdb_ms = statistics.geometric_mean(timing.duckdb_ms for timing in timings)
-    Timing("geometric mean", orrery_ms, duckdb_ms).report()
-    worst = max(timings, key=Timing.ratio)
-    worst._replace(name=f"worst: {worst.name}").report()
+    orrery_ms = statistics.geometric_mean(timing.orrery for timing in timings)
+    duckdb_ms = statistics.geometric_mean(timing.peer for timing in timings)
+    report(Figure("geometric mean", orrery_ms, duckdb_ms))
+    worst = min(timings, key=Figure.speedup)
+    report(worst._replace(name=f"worst: {worst.name}"))
 
 
 if __name__ == "__main__":

@@ -115,7 +115,7 @@ def beside_duckdb(args: argparse.Namespace, part: Callable[[columns.Pair, argpar
 def run_clickbench(pair: columns.Pair, args: argparse.Namespace) -> None:
     clickbench.load(pair, (args.clickbench / "create.sql").read_text(), scaled(1_000_000, args))
     queries = (args.clickbench / "queries.sql").read_text().strip().splitlines()
-    pair.figures += [Figure(*clickbench.measure(pair, f"query {position}", sql)) for position, sql in enumerate(queries)]
+    pair.figures += [clickbench.measure(pair, f"query {position}", sql) for position, sql in enumerate(queries)]
 
 
 def analysis(args: argparse.Namespace) -> Section:
