@@ -1,10 +1,10 @@
-//! `cargo xtask bench-page`: builds Orrery as packages do, installs its peers, and runs `bench/page/make.py`.
+//! `cargo xtask bench-page`: builds Orrery as `cargo install` and `pip install` do, installs its peers, and runs `bench/page/make.py`.
 
 use crate::bindings::python;
 use crate::clients::{self, suites::POSTGRES};
 use crate::command::{Failure, Outcome, cargo, program, repository_root, target_folder};
 
-const PROFILE: &str = "dist";
+const PROFILE: &str = "release";
 
 /// The arguments are those of the script.
 pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
