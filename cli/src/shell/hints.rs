@@ -8,10 +8,11 @@ use crate::error::SqlError;
 use crate::manual;
 use crate::suggestions::{Missing, Unknown};
 
-/// Each function's name, and how it is written with the session's search path.
+/// Each function's name, and how it is written with the session's search path. Of equal names, the visible one is last.
 const USERS_FUNCTIONS: &str = "SELECT proname, CASE WHEN pg_catalog.pg_function_is_visible(oid) THEN ''
     ELSE pronamespace::pg_catalog.regnamespace::text || '.' END || pg_catalog.quote_ident(proname)
-    FROM pg_catalog.pg_proc WHERE pronamespace <> 'pg_catalog'::pg_catalog.regnamespace";
+    FROM pg_catalog.pg_proc WHERE pronamespace <> 'pg_catalog'::pg_catalog.regnamespace
+    ORDER BY pg_catalog.pg_function_is_visible(oid)";
 
 impl<W: Write, E: Write> Shell<'_, W, E> {
     /// "Perhaps you meant …", if the error is about a name that is near one that exists.

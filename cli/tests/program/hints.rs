@@ -8,7 +8,8 @@ const SCHEMA: &str = r#"
     create table orders (id int, customer int, "createdAt" date, "user" text); create table "Album" (id int, title text);
     create schema archive; create table archive.invoices (id int);
     create function net_price(int) returns int return 1;
-    create function archive.hidden(int) returns int return 1"#;
+    create function archive.hidden(int) returns int return 1;
+    create function archive.net_price(int) returns int return 1"#;
 
 fn hint(statement: &str) -> Option<String> {
     let home = tempfile::tempdir().unwrap();

@@ -101,11 +101,15 @@ pub(super) fn statement_id(decision: &Decision) -> Option<u64> {
 /// A sentence with the measured or else the predicted time of a call, after a blank. It is empty if neither is known.
 fn effect(decision: &Decision) -> String {
     let Some(before) = decision.before_micros.map(duration) else { return String::new() };
-    match (decision.measured_micros, decision.predicted_micros) {
-        (Some(measured), _) => format!(" A call took {before}, and now takes {}.", duration(measured)),
-        (None, Some(predicted)) => format!(" A call took {before}, and should take {}.", duration(predicted)),
-        (None, None) => String::new(),
-    }
+    let is_in_force = matches!(decision.state, DecisionState::Done | DecisionState::OnTrial);
+    let (verb, after) = match (decision.measured_micros, decision.predicted_micros) {
+        (Some(measured), _) => (if is_in_force { "now takes" } else { "then took" }, measured),
+        (None, Some(predicted)) => {
+            (if is_in_force { "should take" } else { "was expected to take" }, predicted)
+        }
+        (None, None) => return String::new(),
+    };
+    format!(" A call took {before}, and {verb} {}.", duration(after))
 }
 
 fn trust(undo: &Undo) -> String {

@@ -47,6 +47,8 @@ fn a_reverted_decision_gains_nothing() {
     let id = bench.value("select id from orrery.decisions where kind = 'create index'");
     bench.run(&format!("revert decision {id}"));
     assert_eq!(bench.lines(GAINS), [""; 0]);
+    let summary = bench.value(&format!("select summary from orrery.decisions where id = {id}"));
+    assert!(summary.contains(", and was expected to take "), "{summary}");
 }
 
 #[test]
