@@ -3,7 +3,7 @@
 
 python3 bench/clickbench.py target/release/orrery CLICKBENCH/postgresql [--rows 1000000] [--rounds 3]
 
-CLICKBENCH is a clone of https://github.com/ClickHouse/ClickBench, whose files are not part of this repository. The rows are not
+CLICKBENCH is a clone of https://github.com/ClickHouse/ClickBench, such as its commit 4fb5e64356. The rows are not
 ClickBench's own, so the figures cannot be compared with its published results.
 
 The settings are those of `columns.py`: one thread each, in turns, CPU time. Answers are compared, but under LIMIT only by their

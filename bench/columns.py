@@ -75,9 +75,11 @@ class Pair:
         return size
 
     def on_ours(self, sql: str) -> tuple[float, Rows]:
-        before = time.clock_gettime(self.clock.value)
+        # The client's time counts too, because DuckDB's includes making Python's objects of its rows.
+        before = time.clock_gettime(self.clock.value) + time.process_time()
         cursor = self.ours.execute(sql.encode(), prepare=False)
-        return time.clock_gettime(self.clock.value) - before, cursor.fetchall() if cursor.description else []
+        rows = cursor.fetchall() if cursor.description else []
+        return time.clock_gettime(self.clock.value) + time.process_time() - before, rows
 
     def on_theirs(self, sql: str) -> tuple[float, Rows]:
         before = time.process_time()
@@ -122,6 +124,7 @@ class Pair:
         report(f"{name}: loading {sum(it.stat().st_size for it in files.values()) >> 20} MB of CSV", 1000 * ours, 1000 * theirs)
         self.on_ours("ANALYZE")
         report(f"{name}: the file, MB", self.restart() / 2**20, (self.home / "peer.duckdb").stat().st_size / 2**20)
+        self.settle()
 
 
 def report(name: str, ours: float, theirs: float, *, speedup: str = "") -> None:
@@ -139,6 +142,7 @@ def scans(pair: Pair, args: argparse.Namespace) -> None:
     pair.both(f"INSERT INTO t SELECT {values} FROM generate_series(1, {args.rows}) AS ids (id)")
     pair.both("CHECKPOINT")
     pair.on_ours("ANALYZE")
+    pair.settle()
     for name, sql in SCANS.items():
         pair.compare(name, sql)
     # In small commits, which stay in the memtable: a large one starts a checkpoint.
@@ -199,6 +203,7 @@ def devops(pair: Pair, _: argparse.Namespace) -> None:
     pair.both(DEVOPS_ROWS)
     pair.both("CHECKPOINT")
     pair.on_ours("ANALYZE")
+    pair.settle()
     summarise("devops", [pair.compare(name, sql) for name, sql in devops_queries().items()])
 
 

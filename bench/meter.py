@@ -164,6 +164,9 @@ def compared(title: str, orrery: Path, memory_mb: int, parent: str) -> Iterator[
         folder.chmod(0o755)
         programs = {"orrery": orrery, "postgres": None}
         comparison = Comparison([Engine(folder / name, program, memory_mb, stack) for name, program in programs.items()])
+        own, peer = comparison.engines
+        [(work_mem,)] = own.connection.execute("SHOW work_mem").fetchall()
+        peer.run(f"SET work_mem = '{work_mem}'; SET jit = off")
         print(f"\n{f'{title}, {memory_mb} MB of memory':48}   ratio    Orrery PostgreSQL")
         yield comparison
         ratios = [figure.orrery / figure.peer for figure in comparison.figures]

@@ -27,7 +27,6 @@ BULK_ROW_COUNT = 20_000
 SHOP = f"""CREATE TABLE users (id int PRIMARY KEY, name text, order_count int);
 CREATE TABLE orders (user_id int REFERENCES users, id bigint GENERATED ALWAYS AS IDENTITY (CACHE 100), total numeric,
     PRIMARY KEY (user_id, id));
-CREATE TABLE parcels (id int PRIMARY KEY, user_id int REFERENCES users, code text UNIQUE);
 INSERT INTO users SELECT n, 'user', 0 FROM generate_series(0, {USER_COUNT - 1}) n"""
 # What an ORM sends for one order of a user between `first` and `last`.
 ORDER = """\\set user random({first}, {last})
@@ -55,6 +54,8 @@ UPDATE branches SET balance = balance + 1 WHERE id = :branch;
 INSERT INTO history VALUES (:teller, :branch, :account, 1, now());
 COMMIT;
 """
+# Orders are measured before this table exists. While it is not sharded, its foreign key takes each of them to the cluster's leader.
+PARCELS = "CREATE TABLE parcels (id int PRIMARY KEY, user_id int REFERENCES users, code text UNIQUE)"
 BULK = [
     f"INSERT INTO parcels SELECT n, n, 'a' || n FROM generate_series(1, {BULK_ROW_COUNT}) n",
     "UPDATE parcels SET user_id = user_id + 1, code = 'b' || id",
@@ -221,7 +222,7 @@ def costs() -> None:
     with cluster_of(3) as sharded, cluster_of(3) as unsharded:
         compare("CPU for an order on its shard's leader, by unsharded", sum, on_shard_leaders(sharded), on_leader(unsharded, ANY_ORDER))
         for servers in (sharded, unsharded):
-            servers[0].run(BANK)
+            servers[0].run(BANK, PARCELS)
         for table in ("branches", "tellers", "accounts", "history", "parcels"):
             sharded[0].run(f"ALTER TABLE {table} SHARD BY HASH", f"ALTER TABLE {table} SPLIT INTO 3")
         await_balance(sharded[0])

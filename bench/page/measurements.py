@@ -72,7 +72,7 @@ def elapsed(name: str, results: dict[str, engines.Result]) -> Figure:
 
 
 def served(args: argparse.Namespace) -> Section:
-    options = argparse.Namespace(**vars(args), async_commit=False, clients=4, served_calls=scaled(2000, args))
+    options = argparse.Namespace(**vars(args), async_commit=False, clients=4, served_calls=scaled(5000, args))
     workload = statements.Workload(scaled(20_000, args))
     scale = scaled(10, args)
     with engines.started(options, ["served", "postgres"]) as peers:
@@ -84,7 +84,8 @@ def served(args: argparse.Namespace) -> Section:
         engines.require_equal("checksum", {engine.name: engine.admin.run(statements.CHECKSUM) for engine in peers})
         built_in = [pgbench_script(peers, options, script) for script in ("select-only", "tpcb-like")]
     method = f"""Four clients of pgbench send prepared statements over a Unix socket, and share the cores with the server. Both servers
-have 1 GB of buffers, and sync every commit. The statements are those of the shop above, and pgbench's own scripts run at scale {scale}.
+sync every commit, and have 1 GB of buffers, beside which Orrery keeps its latest changes in memory.
+The statements are those of the shop above, and pgbench's own scripts run at scale {scale}, with no comparison of answers.
 A figure is the elapsed time of a round divided by its transactions, so 50 µs mean 20,000 a second."""
     series = [Series("Everyday statements", everyday), Series("pgbench", built_in)]
     return Section("As a server", "PostgreSQL", "elapsed µs", method, series)
@@ -93,14 +94,17 @@ A figure is the elapsed time of a round divided by its transactions, so 50 µs m
 def rows_of_applications(args: argparse.Namespace) -> Section:
     series = []
     for group, title in ROW_GROUPS.items():
-        memory_mb = real_rows.MEMORY_MB[group]
-        with meter.compared(title, args.orrery, memory_mb, args.folder) as both:
+        with meter.compared(title, args.orrery, real_rows.MEMORY_MB[group], args.folder) as both:
             group(both, args.size)
         series.append(Series(title, both.figures, is_listed=False))
+    memory_mb = real_rows.MEMORY_MB
     method = f"""One client loads, changes and queries the tables of `bench/real_rows.py`. A figure is the CPU time of the whole server with
-its background work, and includes the checkpoint and the VACUUM that a change puts off. A query is the fastest of three runs, and a
-change runs once. The large table has {scaled(2_000_000, args):,} rows of 200 bytes, and each server has
-{real_rows.MEMORY_MB[real_rows.large]} MB of memory."""
+its background work. For most loads it includes a checkpoint, and PostgreSQL's VACUUM. A query whose answer is compared is mostly the
+fastest of three runs, and everything else runs once. Orrery has {min(memory_mb.values())} to {max(memory_mb.values()):,} MB of memory,
+depending on the group. PostgreSQL has as much for buffers as Orrery takes of that, and the same `work_mem`.
+
+The large table has {scaled(2_000_000, args):,} rows of 200 bytes, for {memory_mb[real_rows.large]} MB of memory. The system's cache holds
+all of it, so no wait for a disk is measured."""
     return Section("Documents, long values and large tables", "PostgreSQL", "CPU ms", method, series)
 
 
@@ -120,9 +124,9 @@ def run_clickbench(pair: columns.Pair, args: argparse.Namespace) -> None:
 
 def analysis(args: argparse.Namespace) -> Section:
     series = [Series(f"Scans of {scaled(10_000_000, args):,} rows", beside_duckdb(args, columns.scans))]
-    method = """Both databases keep their data in a file, have it in memory, and run a query on one thread. Orrery's executor was tuned on
-these queries, so expect less of others. The first scans after an update run once. The time series are 2.6 million generated rows,
-with the 15 types of queries of TSBS's devops set."""
+    method = """Both databases keep their data in a file, have it in memory, and run a query on one thread. A figure includes making Python's
+objects of the rows. The first scans after an update run once. The time series are 2.6 million generated rows, which Orrery keeps in a
+hypertable, with the 15 types of queries of TSBS's devops set. Orrery's executor was tuned on most of these queries."""
     series.append(Series("Time series", beside_duckdb(args, columns.devops), is_listed=False))
     if args.tpch:
         figures = beside_duckdb(args, lambda pair, options: columns.tpch(args.size, pair, options))
@@ -170,8 +174,9 @@ def self_tuning(args: argparse.Namespace) -> Section:
         beside_bare.append(Figure(schema, tuned, bare))
         beside_hand.append(Figure(schema, tuned, hand))
     method = f"""A server in the mode `auto` gets the tables of a [generated workload](guides/workloads.md), with only their primary keys.
-It runs one day, which is {STATEMENTS_A_DAY:,} statements, and then `TUNE`. The figure is the median of the next days, with the cost of
-tuning in it. The peers are servers with tuning off. Self-tuning was developed on these workloads."""
+It runs one day, which is {STATEMENTS_A_DAY:,} statements, and then `TUNE`. The figure is the median of the next days. It includes
+logging the statements and keeping the indexes current, but not building them. The peers are servers with tuning off, and no answers are
+compared. Self-tuning was developed on these workloads."""
     series = [Series("Beside primary keys only", beside_bare), Series("Beside hand-made indexes", beside_hand)]
     return Section("Self-tuning", "untuned Orrery", "CPU ms", method, series)
 
@@ -188,7 +193,8 @@ def cluster(args: argparse.Namespace) -> Section:
     method = f"""{scale_out.CLIENT_COUNT} clients on each node send what an ORM sends for one order: a transaction with a savepoint,
 on tables that are colocated by user. All nodes share this machine, so their capacity is inferred. The figure is the CPU time of the
 busiest node for one transaction of the cluster. The ratio is what the cluster could do on machines of its own, by what one server does.
-There are {scale_out.ROUND_COUNT} rounds."""
+There are {scale_out.ROUND_COUNT} rounds with the default settings and no comparison of answers,
+and the ratios vary by a third between runs."""
     return Section("As a cluster", "one Orrery server", "CPU µs", method, [Series("Capacity", figures)])
 
 

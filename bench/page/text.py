@@ -26,10 +26,10 @@ A dot is one measurement, and a bar is the geometric mean of its line.
 The machine has {machine}.
 The peers are {peers}.
 
-Orrery and its peer take turns, and the answers of their queries are compared. Unless a section says otherwise, a figure is the median
-of {rounds} rounds. Orrery's result cache is off. A difference of under 10 % may be noise.
+Orrery and its peer take turns. Unless a section says otherwise, a figure is the median of {rounds} rounds, the answers of queries are
+compared, and Orrery's result cache is off. A difference of under 10 % may be noise.
 """
-CLOSING = "The [other benchmarks](../bench/README.md) measure single features. Run them on your own machine."
+CLOSING = "The [other benchmarks](../bench/README.md) measure single features, and say where the time goes."
 
 
 def machine() -> str:
