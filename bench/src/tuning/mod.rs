@@ -1,4 +1,4 @@
-//! Self-tuning beside a database without it, and beside one that somebody has tuned by hand (`bench/README.md`).
+//! Self-tuning beside a database without it, and beside one that somebody has tuned by hand.
 //!
 //! The databases are in memory, have no threads, and tell the time by the process's CPU: each pays for its own rounds and checkpoints,
 //! and what else runs on the machine does not look like a slow plan.
