@@ -124,9 +124,9 @@ def run_clickbench(pair: columns.Pair, args: argparse.Namespace) -> None:
 
 def analysis(args: argparse.Namespace) -> Section:
     series = [Series(f"Scans of {scaled(10_000_000, args):,} rows", beside_duckdb(args, columns.scans))]
-    method = """Both databases keep their data in a file, have it in memory, and run a query on one thread. A figure includes making Python's
-objects of the rows. The first scans after an update run once. The time series are 2.6 million generated rows, which Orrery keeps in a
-hypertable, with the 15 types of queries of TSBS's devops set. Orrery's executor was tuned on most of these queries."""
+    method = """Both databases keep their data in a file, have it in memory, and run a query on one thread. A figure includes making
+Python's objects of the rows. The first scans after an update run once. The time series are 2.6 million generated rows, which Orrery
+keeps in a hypertable, with the 15 types of queries of TSBS's devops set. Orrery's executor was tuned on most of these queries."""
     series.append(Series("Time series", beside_duckdb(args, columns.devops), is_listed=False))
     if args.tpch:
         figures = beside_duckdb(args, lambda pair, options: columns.tpch(args.size, pair, options))
