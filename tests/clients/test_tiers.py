@@ -1,7 +1,9 @@
 """Tables in object storage on a server and in a cluster, as docs/operating/tiers.md describes them."""
 
+import os
 import shutil
 from pathlib import Path
+from unittest.mock import patch
 
 import psycopg
 import pytest
@@ -81,3 +83,28 @@ def test_each_node_has_its_own_objects(tmp_path: Path) -> None:
         folder = "SELECT substring(waiting_for, 'folder ([0-9a-f]+)') FROM orrery.erasures"
         shutil.rmtree(cold / until(lambda: cluster.value(folder, replaced)))
         until(lambda: cluster.value("SELECT state = 'done' FROM orrery.erasures"))
+
+
+def test_a_leader_says_why_it_cannot_send_a_snapshot(tmp_path: Path) -> None:
+    with site_in(tmp_path) as site, patch.dict(os.environ, site.environment, clear=True), cluster_in(tmp_path, *STORE) as cluster:
+        cluster.found()
+        with cluster.connect() as leader:
+            leader.execute(CREATE).execute(OFFLOAD)
+        # A restart empties the caches, so the table's rows can then only come from the bucket.
+        for node in NODES:
+            with cluster.connect(node) as connection:
+                until(lambda connection=connection: connection.execute("CHECKPOINT").execute(IS_REMOTE).fetchone() == (True,))
+            cluster.stop(node)
+            cluster.start(node)
+            cluster.leader()
+
+        site.bucket.is_down = True
+        replaced = cluster.follower()
+        cluster.stop(replaced)
+        shutil.rmtree(tmp_path / f"data{replaced}")
+        cluster.start(replaced)
+        until(lambda: f"could not send node {replaced} a snapshot: object storage failed" in "".join(map(cluster.log, NODES)))
+
+        site.bucket.is_down = False
+        until(lambda: cluster.status(replaced).get("role") == "follower")
+        assert cluster.value(COUNT, replaced) == 4000

@@ -196,7 +196,10 @@ impl Replicator<'_> {
             match taken {
                 Ok(rest) => difference = rest,
                 Err(error) if self.is_fatal(replica, &error) => return Err(error),
-                Err(_) => probe!(self.store.hooks, "replica: a snapshot is dropped half way"),
+                Err(error) => {
+                    probe!(self.store.hooks, "replica: a snapshot is dropped half way");
+                    lock(&replica.state).record_event(format!("could not receive a snapshot: {error}"));
+                }
             }
         }
     }

@@ -199,12 +199,19 @@ impl Replicator<'_> {
                 return sent.map(drop);
             }
             replica.with(|state| {
+                if let Err(error) = &sent {
+                    state.record_event(format!("could not send node {} a snapshot: {error}", number_of(to)));
+                }
                 if state.term() == term {
                     // The follower's reply to the next append shows whether it installed the snapshot.
                     state.node.report_snapshot(to, false);
                 }
                 state.sending.index = None;
             });
+            // Raft asks again at its next heartbeat, when the cause is most likely still there.
+            if sent.is_err() {
+                replica.pause(Topic::SendSnapshot).await?;
+            }
         }
     }
 
