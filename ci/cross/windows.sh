@@ -11,7 +11,7 @@ support=$CARGO_TARGET_DIR/windows-support
 export TARGET_CC=x86_64-w64-mingw32-gcc TARGET_CXX=x86_64-w64-mingw32-gcc TARGET_AR=llvm-lib
 export TARGET_CFLAGS="-O0 -D_UCRT" TARGET_CXXFLAGS="-O0 -D_UCRT"
 mkdir -p "$support"
-for name in advapi32 bcrypt crypt32 dbghelp gdi32 kernel32 ntdll psapi shell32 user32 userenv ws2_32; do
+for name in advapi32 bcrypt crypt32 dbghelp gdi32 kernel32 ntdll psapi shell32 synchronization user32 userenv ws2_32; do
     ln -sf "$mingw/lib$name.a" "$support/$name.lib"
 done
 ln -sf "$mingw/libucrtbase.a" "$support/msvcrt.lib"
