@@ -31,6 +31,16 @@ const tests = {
     await db.close();
   },
 
+  async "a deep statement within the limits does not exhaust the stack"() {
+    const db = await open("memory");
+    let source = "(select 1 as a) inside";
+    for (let level = 0; level < 60; level++) {
+      source = `(select max(a) over (order by a + 1) as a from ${source}) inside`;
+    }
+    assert.deepStrictEqual(await db.query(`select a from ${source}`), [{ a: 1 }]);
+    await db.close();
+  },
+
   async "vectors are Float32Arrays"() {
     const db = await open("memory");
     await db.exec("create extension vector");
