@@ -61,6 +61,19 @@ fn many_windows_are_computed_or_refused() {
 }
 
 #[test]
+fn windows_count_through_subqueries_and_not_across_a_union() {
+    let mut connection = database("create table w (a int); insert into w values (1)").connect();
+    let over = |source: &str| {
+        let calls = Vec::from_iter((0..30).map(|offset| format!("max(a) over (order by a + {offset})")));
+        format!("select greatest({}) as a from {source}", calls.join(", "))
+    };
+    let nested = |depth: usize| (1..depth).fold(over("w"), |inner, _| over(&format!("({inner}) inside")));
+    assert_eq!(value(&mut connection, &nested(2)), "1");
+    assert_eq!(connection.run(&nested(25)).unwrap_err().code(), orrerydb::SqlState::STATEMENT_TOO_COMPLEX);
+    assert_eq!(value(&mut connection, &vec![over("w"); 15].join(" union ")), "1");
+}
+
+#[test]
 fn tables_that_threads_fill_give_what_one_does() {
     let mut connection = with_rows();
     for query in [

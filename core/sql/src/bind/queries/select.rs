@@ -38,7 +38,9 @@ pub(crate) struct Output {
 impl Binder<'_> {
     /// A SELECT, and what it sees by FROM.
     pub(crate) fn select(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
-        self.at_level(&mut Level::default()).select_level(select, order_by)
+        self.with_own_window_depth(|binder| {
+            binder.at_level(&mut Level::default()).select_level(select, order_by)
+        })
     }
 
     fn select_level(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
