@@ -80,7 +80,8 @@ impl Store {
         }
         check_time(store.views.published())?;
         let LogReplay { txn_id_max, doubtful, group, .. } = replay;
-        store.next_txn_id.fetch_max(txn_id_max.0 + 1, Ordering::Relaxed);
+        let exhausted = || Error::corrupt("the log has a transaction with the last possible id");
+        store.next_txn_id.fetch_max(txn_id_max.0.checked_add(1).ok_or_else(exhausted)?, Ordering::Relaxed);
         if end.batch_count > 0 {
             probe!(store.hooks, "recovery: log replayed");
         }

@@ -76,7 +76,7 @@ impl Target {
 }
 
 /// Seeds that once found something, run first. (What they come to changes with the images and the corpus.)
-pub const KEPT: [(Target, u64); 13] = [
+pub const KEPT: [(Target, u64); 15] = [
     // "keys reached a merge out of order" as XX000: a page with a right checksum and wrong keys.
     (Target::Pages, 13),
     (Target::Pages, 78),
@@ -100,6 +100,10 @@ pub const KEPT: [(Target, u64); 13] = [
     (Target::Log, 11_076),
     // An index that became a deferrable constraint kept entries of another form.
     (Target::Sql, 500_003_041),
+    // The log named the last possible transaction id.
+    (Target::Log, 1631),
+    // A row's values did not match its key, and an update took it for a change of the key.
+    (Target::Pages, 2364),
 ];
 
 /// Everything that iterations start from.

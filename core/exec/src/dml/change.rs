@@ -191,9 +191,15 @@ async fn move_row(
     if new_key.is_empty() {
         return Err(Error::internal("a row with an empty key"));
     }
+    // Long values are carried only by statements that leave the key alone, so this row's values do not match its key.
+    if !target.carried.ordinals.is_empty() {
+        return Err(Error::corrupt(format!(
+            "a row of \"{}\" is stored under another key than its own",
+            target.table.name
+        )));
+    }
     let entries = target.stored_entries(row, key)?;
     target.delete_entries(cx, &entries, key).await?;
-    assert!(target.carried.ordinals.is_empty(), "long values cannot follow their row to another key");
     target.delete_key(cx, key).await?;
     target.vacate(target.table.tree, key);
     entries.iter().filter(|it| it.is_unique).for_each(|entry| target.vacate(entry.tree, &entry.key));
