@@ -33,8 +33,6 @@ pub(super) struct Limits {
     pub(super) reads_catalog: Rc<std::cell::Cell<bool>>,
     pub(super) narrowing: Rc<super::narrowing::Narrowing>,
     depth: usize,
-    /// The most windows that stand above each other in the SELECT that is being bound.
-    window_depth: usize,
     node_count: usize,
     folded_bytes: usize,
 }
@@ -52,7 +50,6 @@ impl Limits {
             reads_catalog: Rc::default(),
             narrowing: Rc::default(),
             depth: 0,
-            window_depth: 0,
             node_count: 0,
             folded_bytes: 0,
         }
@@ -81,13 +78,11 @@ impl Limits {
         self.governor.check_held(node_count * NODE_BYTES)
     }
 
-    /// Counts a query's different windows, whose operators stand above each other and above those of its subqueries. Errors: 54001.
-    pub(super) fn stack_windows(&mut self, count: usize) -> Result<()> {
-        self.window_depth += count;
-        if self.window_depth > WINDOW_COUNT_MAX {
+    /// Checks the number of a query's different windows, whose operators stand above each other. Errors: 54001.
+    pub(super) fn check_window_count(count: usize) -> Result<()> {
+        if count > WINDOW_COUNT_MAX {
             let message = format!("a query can have at most {WINDOW_COUNT_MAX} different windows");
-            let detail = "The windows of the subqueries and views that it reads count too.";
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).with_detail(detail));
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
         }
         Ok(())
     }
@@ -127,14 +122,6 @@ impl Binder<'_> {
     #[inline]
     pub(super) fn leave_level(&mut self) {
         self.shared.limits.depth -= 1;
-    }
-
-    /// Binds a SELECT. Its windows are not added to those of the ones beside it, such as the other arms of a UNION.
-    pub(super) fn with_own_window_depth<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let beside = std::mem::take(&mut self.shared.limits.window_depth);
-        let bound = bind(self);
-        self.shared.limits.window_depth = self.shared.limits.window_depth.max(beside);
-        bound
     }
 }
 

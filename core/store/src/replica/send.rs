@@ -22,6 +22,8 @@ use std::collections::VecDeque;
 const RESEND_TICKS: u64 = 10;
 /// Ticks without an acknowledgement after which the transfer is given up.
 const TIMEOUT_TICKS: u64 = 50;
+/// How often the pause after a failure is doubled.
+const DOUBLING_COUNT_MAX: u32 = 4;
 /// The size of a transfer's first chunk. Later ones grow while they are acknowledged within [`RESEND_TICKS`].
 const CHUNK_BYTES_MIN: usize = 32 << 10;
 /// A larger probe is sent without its entries.
@@ -46,6 +48,27 @@ pub(super) struct Sending {
     acked_count: u64,
     /// The tick of the last acknowledgement.
     heard: u64,
+}
+
+/// Waits longer after each failure in a row, so that a lasting one does not fill the operator's log.
+#[derive(Default)]
+struct Backoff {
+    failure_count: u32,
+}
+
+impl Backoff {
+    /// Errors: the reason why the node has halted.
+    async fn after_attempt(&mut self, has_failed: bool, replica: &Replica, topic: Topic) -> Result<()> {
+        if !has_failed {
+            self.failure_count = 0;
+            return Ok(());
+        }
+        for _ in 0..1 << self.failure_count {
+            replica.pause(topic).await?;
+        }
+        self.failure_count = DOUBLING_COUNT_MAX.min(self.failure_count + 1);
+        Ok(())
+    }
 }
 
 /// A snapshot transfer in progress.
@@ -156,6 +179,7 @@ impl SnapshotTransfer<'_> {
 impl Replicator<'_> {
     /// The background task that reads entries from disk for lagging followers. Runs until the node halts.
     pub(super) async fn send_from_log(self, cx: &Cx, replica: &Replica) -> Result<()> {
+        let mut backoff = Backoff::default();
         loop {
             let message = replica.until(Topic::Load, |state| state.sending.loads.front().cloned()).await?;
             let Body::Append { entries, .. } = &message.body else {
@@ -163,6 +187,7 @@ impl Replicator<'_> {
             };
             let last = entries.last().map_or(0, |it| it.id.index);
             let loaded = load(cx, self.store.cipher(), entries.iter().map(|it| &it.payload)).await;
+            let mut has_failed = false;
             replica.with(|state| {
                 state.sending.loads.pop_front();
                 match loaded.map(Vec::into_iter) {
@@ -180,14 +205,22 @@ impl Replicator<'_> {
                         state.node.compact(last.min(state.machine.resumable().index()));
                     }
                     // Raft treats the append as lost and sends it again.
-                    Err(_) => {}
+                    Err(error) => {
+                        has_failed = true;
+                        state.record_event(format!(
+                            "could not read the log for node {}: {error}",
+                            number_of(message.to)
+                        ));
+                    }
                 }
             });
+            backoff.after_attempt(has_failed, replica, Topic::Load).await?;
         }
     }
 
     /// The background task that sends snapshots. Runs until the node halts.
     pub(super) async fn send_snapshots(self, cx: &Cx, replica: &Replica) -> Result<()> {
+        let mut backoff = Backoff::default();
         loop {
             let (to, term) = replica
                 .until(Topic::SendSnapshot, |state| Some((state.sending.wanted.pop_front()?, state.term())))
@@ -209,9 +242,7 @@ impl Replicator<'_> {
                 state.sending.index = None;
             });
             // Raft asks again at its next heartbeat, when the cause is most likely still there.
-            if sent.is_err() {
-                replica.pause(Topic::SendSnapshot).await?;
-            }
+            backoff.after_attempt(sent.is_err(), replica, Topic::SendSnapshot).await?;
         }
     }
 

@@ -573,7 +573,7 @@ impl Binder<'_> {
         mut grouping: Option<&mut Grouping>,
     ) -> Result<(Logical, Vec<Bound>)> {
         let mut windows = std::mem::take(&mut self.level.windows);
-        self.shared.limits.stack_windows(windows.len())?;
+        crate::bind::limits::Limits::check_window_count(windows.len())?;
         for window in &mut windows {
             if let Some(grouping) = &mut grouping {
                 for expr in window.exprs_mut() {

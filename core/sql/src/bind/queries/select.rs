@@ -38,9 +38,7 @@ pub(crate) struct Output {
 impl Binder<'_> {
     /// A SELECT, and what it sees by FROM.
     pub(crate) fn select(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
-        self.with_own_window_depth(|binder| {
-            binder.at_level(&mut Level::default()).select_level(select, order_by)
-        })
+        self.at_level(&mut Level::default()).select_level(select, order_by)
     }
 
     fn select_level(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
