@@ -80,8 +80,7 @@ impl Store {
         }
         check_time(store.views.published())?;
         let LogReplay { txn_id_max, doubtful, group, .. } = replay;
-        let exhausted = || Error::corrupt("the log has a transaction with the last possible id");
-        store.next_txn_id.fetch_max(txn_id_max.0.checked_add(1).ok_or_else(exhausted)?, Ordering::Relaxed);
+        store.skip_txn_ids_through(txn_id_max)?;
         if end.batch_count > 0 {
             probe!(store.hooks, "recovery: log replayed");
         }
@@ -150,6 +149,17 @@ fn check_time(last: Timestamp) -> Result<()> {
     match last > Timestamp::LATEST {
         true => Err(Error::corrupt(format!("the last commit has the timestamp {last}"))),
         false => Ok(()),
+    }
+}
+
+impl Store {
+    /// Makes new transactions take higher ids than one that the log has. Errors: XX001 if no superblock could store them.
+    pub(crate) fn skip_txn_ids_through(&self, last: TxnId) -> Result<()> {
+        if last.0 >= crate::pages::COUNTER_MAX {
+            return Err(Error::corrupt(format!("the log has the transaction number {}", last.0)));
+        }
+        self.next_txn_id.fetch_max(last.0 + 1, Ordering::Relaxed);
+        Ok(())
     }
 }
 

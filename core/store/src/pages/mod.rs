@@ -69,6 +69,7 @@ pub(crate) use rewrite::{Rewrite, RewriteCursor, Stale};
 pub use salvage::{FileSalvage, Loss, TakeRow, TreeSalvage};
 pub use shape::TreeShape;
 pub use spill::{LoneTree, SpilledTrees};
+pub(crate) use superblock::COUNTER_MAX;
 pub use superblock::GROUP_BYTES_MAX;
 pub use tier::{Residency, Tier, TreeTiers};
 pub use tree::TreeVersion;

@@ -74,7 +74,7 @@ const HAS_PACKED_LEAVES: u8 = 4;
 /// Bytes that a node may keep here.
 pub const GROUP_BYTES_MAX: usize = COPY_BYTES - FIELD_BYTES - 8;
 /// One a nanosecond comes to this in 292 years.
-const COUNTER_MAX: u64 = u64::MAX / 2;
+pub(crate) const COUNTER_MAX: u64 = u64::MAX / 2;
 /// Where the fields end and the reserved space begins.
 const FIELD_BYTES: usize = 224;
 

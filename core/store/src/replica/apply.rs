@@ -223,7 +223,7 @@ impl Replicator<'_> {
         inline: &[u8],
     ) -> Result<Commit> {
         let (chunks, _) = self.rebuild_chunks(cx, replica, header.txn).await?;
-        self.store.next_txn_id.fetch_max(header.txn.0.saturating_add(1), Ordering::Relaxed);
+        self.store.skip_txn_ids_through(header.txn)?;
         Ok(Rebuilt::of_commit(header, inline, Some(chunks))?.into_commit(header.timestamp))
     }
 
