@@ -37,7 +37,9 @@ impl BoundChange {
             return None;
         }
         let changed = self.changed_columns();
-        if table.primary_key.iter().any(|ordinal| changed.contains(ordinal)) {
+        // A generated key is computed again, and comes out differently if its function was replaced.
+        let is_generated = |ordinal: &usize| self.generated.iter().any(|(generated, _)| generated == ordinal);
+        if table.primary_key.iter().any(|ordinal| changed.contains(ordinal) || is_generated(ordinal)) {
             return None;
         }
         // Any other index gets equal entries for the old and the new row, whatever stands for its columns.
