@@ -74,6 +74,37 @@ fn windows_count_through_subqueries_and_not_across_a_union() {
 }
 
 #[test]
+fn steps_that_stand_on_each_other_are_limited() {
+    let mut connection = database("create table w (a int); insert into w values (1)").connect();
+    let calls = |source: &str| {
+        format!("select {}a{} as a from {source}", "generate_series(1, ".repeat(50), ")".repeat(50))
+    };
+    let limits = |source: &str| {
+        format!("{}select a from {source}{}", "(".repeat(50), " order by a limit 1)".repeat(50))
+    };
+    for level in [&calls as &dyn Fn(&str) -> String, &limits] {
+        // Each WITH query reads the one before it, which the parser does not count as nesting.
+        let chain = |length: usize| {
+            let links =
+                (0..length).map(|link| format!(", c{} as ({})", link + 1, level(&format!("c{link}"))));
+            format!("with c0 as (table w){} table c{length}", String::from_iter(links))
+        };
+        assert_eq!(value(&mut connection, &chain(1)), "1");
+        assert_eq!(connection.run(&chain(25)).unwrap_err().code(), orrerydb::SqlState::STATEMENT_TOO_COMPLEX);
+    }
+}
+
+#[test]
+fn any_number_of_subqueries_may_be_conditions() {
+    let mut connection = database("create table w (a int); insert into w values (1), (2)").connect();
+    let conditions = Vec::from_iter((3..1500).map(|other| format!("a in (select 1 union select {other})")));
+    assert_eq!(
+        value(&mut connection, &format!("select sum(a) from w where {}", conditions.join(" and "))),
+        "1"
+    );
+}
+
+#[test]
 fn tables_that_threads_fill_give_what_one_does() {
     let mut connection = with_rows();
     for query in [

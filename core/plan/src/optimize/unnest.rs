@@ -18,6 +18,9 @@ use orrery_expr::{AggregateCall, Expr, SubqueryUse};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
+/// A subquery stays one if its join would stand on a tree of this [height](Logical::height). A query may have any number of them.
+const INPUT_HEIGHT_MAX: usize = 400;
+
 /// Rewrites a statement's query and its subqueries; those that became part of others are left as nothing. Second plans of those
 /// that stay are added after them.
 pub(super) fn statement(
@@ -186,6 +189,9 @@ impl Unnest<'_> {
         if matches!(kind, SubqueryUse::Scalar) || runs_anew || self.uses.get(*index) != Some(&1) {
             return None;
         }
+        if input.height() >= INPUT_HEIGHT_MAX {
+            return None;
+        }
         let Query { root, output, .. } = self.subqueries[*index].clone()?;
         let root =
             if matches!(kind, SubqueryUse::Exists) { rows_matter(root)? } else { order_is_nothing(root) };
@@ -259,6 +265,7 @@ impl Unnest<'_> {
         let Some(query) = self.subqueries[*index].clone() else { return };
         let is_scalar = matches!(kind, SubqueryUse::Scalar);
         let found = match query.output[..] {
+            _ if input.height() >= INPUT_HEIGHT_MAX => return,
             _ if !is_scalar => self.existing(input, &query, args),
             [output] => {
                 self.grouped(input, &query, output, args).or_else(|| self.unique_row(&query, output, args))

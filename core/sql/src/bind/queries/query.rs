@@ -29,7 +29,9 @@ impl Binder<'_> {
             binder.body_with_shared_rows(query, binder.ctes.len() - query.with.len())
         });
         self.leave_level();
-        bound
+        let bound = bound?;
+        crate::bind::limits::Limits::check_plan_height(&bound.root, query.at)?;
+        Ok(bound)
     }
 
     /// Binds something in which the names of WITH are known.
