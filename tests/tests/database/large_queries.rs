@@ -45,66 +45,6 @@ fn hashed_windows_give_what_sorted_ones_do() {
 }
 
 #[test]
-fn many_windows_are_computed_or_refused() {
-    let mut connection = database("create table w (a int); insert into w values (1)").connect();
-    let query = |count: usize| {
-        let calls = Vec::from_iter((0..count).map(|offset| format!("sum(a) over (order by a + {offset})")));
-        format!("select {} from w", calls.join(" + "))
-    };
-    assert_eq!(value(&mut connection, &query(64)), "64");
-    // A debug build would overflow its stack at a hundred.
-    let too_many = if cfg!(debug_assertions) { 100 } else { 401 };
-    assert_eq!(
-        connection.run(&query(too_many)).unwrap_err().code(),
-        orrerydb::SqlState::STATEMENT_TOO_COMPLEX
-    );
-}
-
-#[test]
-fn windows_count_through_subqueries_and_not_across_a_union() {
-    let mut connection = database("create table w (a int); insert into w values (1)").connect();
-    let over = |source: &str| {
-        let calls = Vec::from_iter((0..30).map(|offset| format!("max(a) over (order by a + {offset})")));
-        format!("select greatest({}) as a from {source}", calls.join(", "))
-    };
-    let nested = |depth: usize| (1..depth).fold(over("w"), |inner, _| over(&format!("({inner}) inside")));
-    assert_eq!(value(&mut connection, &nested(2)), "1");
-    assert_eq!(connection.run(&nested(25)).unwrap_err().code(), orrerydb::SqlState::STATEMENT_TOO_COMPLEX);
-    assert_eq!(value(&mut connection, &vec![over("w"); 15].join(" union ")), "1");
-}
-
-#[test]
-fn steps_that_stand_on_each_other_are_limited() {
-    let mut connection = database("create table w (a int); insert into w values (1)").connect();
-    let calls = |source: &str| {
-        format!("select {}a{} as a from {source}", "generate_series(1, ".repeat(50), ")".repeat(50))
-    };
-    let limits = |source: &str| {
-        format!("{}select a from {source}{}", "(".repeat(50), " order by a limit 1)".repeat(50))
-    };
-    for level in [&calls as &dyn Fn(&str) -> String, &limits] {
-        // Each WITH query reads the one before it, which the parser does not count as nesting.
-        let chain = |length: usize| {
-            let links =
-                (0..length).map(|link| format!(", c{} as ({})", link + 1, level(&format!("c{link}"))));
-            format!("with c0 as (table w){} table c{length}", String::from_iter(links))
-        };
-        assert_eq!(value(&mut connection, &chain(1)), "1");
-        assert_eq!(connection.run(&chain(25)).unwrap_err().code(), orrerydb::SqlState::STATEMENT_TOO_COMPLEX);
-    }
-}
-
-#[test]
-fn any_number_of_subqueries_may_be_conditions() {
-    let mut connection = database("create table w (a int); insert into w values (1), (2)").connect();
-    let conditions = Vec::from_iter((3..1500).map(|other| format!("a in (select 1 union select {other})")));
-    assert_eq!(
-        value(&mut connection, &format!("select sum(a) from w where {}", conditions.join(" and "))),
-        "1"
-    );
-}
-
-#[test]
 fn tables_that_threads_fill_give_what_one_does() {
     let mut connection = with_rows();
     for query in [

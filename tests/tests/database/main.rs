@@ -12,6 +12,7 @@ mod conformance;
 mod crash;
 mod cursors;
 mod damage;
+mod deep_queries;
 mod describe;
 mod differential;
 mod disk;

@@ -18,8 +18,7 @@ const NODE_COUNT_FREE: usize = 1 << 19;
 const COPY_FACTOR_MAX: usize = 8;
 /// Planning, evaluating and dropping an expression recurse over it.
 const HEIGHT_MAX: usize = 4000;
-/// The planner recurses through the operators of each window, and a debug build has larger frames.
-const WINDOW_COUNT_MAX: usize = if cfg!(debug_assertions) { 64 } else { 400 };
+const WINDOW_COUNT_MAX: usize = 400;
 /// The [height](Logical::height) of a query's tree. It has room for the most windows, each with its keys, in a stack of 8 MiB.
 const PLAN_HEIGHT_MAX: usize = 1250;
 /// A call of a SQL function takes as much stack as so many levels of expressions.

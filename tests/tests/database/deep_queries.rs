@@ -1,0 +1,65 @@
+//! Statements whose plans are very deep are answered or refused.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use orrery_tests::sessions::{database, value};
+use orrerydb::{Connection, SqlState};
+
+/// The tests' profile leaves the binder and the planner unoptimised, and their frames are then several times as large.
+const STACK_BYTES: usize = 128 << 20;
+
+fn with_one_row(test: fn(&mut Connection)) {
+    let run = move || test(&mut database("create table w (a int); insert into w values (1)").connect());
+    std::thread::Builder::new().stack_size(STACK_BYTES).spawn(run).unwrap().join().unwrap();
+}
+
+fn assert_too_complex(connection: &mut Connection, query: &str) {
+    assert_eq!(connection.run(query).unwrap_err().code(), SqlState::STATEMENT_TOO_COMPLEX);
+}
+
+/// WITH queries that each read the one before, which the parser does not count as nesting.
+fn chain(length: usize, over: fn(&str) -> String) -> String {
+    let links = (0..length).map(|link| format!(", c{} as ({})", link + 1, over(&format!("c{link}"))));
+    format!("with c0 as (table w){} table c{length}", String::from_iter(links))
+}
+
+fn windows(count: usize, source: &str) -> String {
+    let calls = Vec::from_iter((0..count).map(|offset| format!("max(a) over (order by a + {offset})")));
+    format!("select greatest({}) as a from {source}", calls.join(", "))
+}
+
+#[test]
+fn a_query_may_have_400_windows_and_so_may_each_arm_of_a_union() {
+    with_one_row(|connection| {
+        assert_eq!(value(connection, &[windows(400, "w"), windows(400, "w")].join(" union ")), "1");
+        assert_too_complex(connection, &windows(401, "w"));
+    });
+}
+
+#[test]
+fn steps_that_stand_on_each_other_are_limited() {
+    with_one_row(|connection| {
+        let levels: [fn(&str) -> String; 3] = [
+            |source| windows(50, source),
+            |source| {
+                format!("select {}a{} as a from {source}", "generate_series(1, ".repeat(50), ")".repeat(50))
+            },
+            |source| format!("{}select a from {source}{}", "(".repeat(50), " order by a limit 1)".repeat(50)),
+        ];
+        for level in levels {
+            assert_eq!(value(connection, &chain(2, level)), "1");
+            assert_too_complex(connection, &chain(15, level));
+        }
+    });
+}
+
+#[test]
+fn any_number_of_subqueries_may_be_conditions() {
+    // This one has an ordinary stack, because only some of the subqueries become joins.
+    let mut connection = database("create table w (a int); insert into w values (1), (2)").connect();
+    let conditions = Vec::from_iter((3..1500).map(|other| format!("a in (select 1 union select {other})")));
+    assert_eq!(
+        value(&mut connection, &format!("select sum(a) from w where {}", conditions.join(" and "))),
+        "1"
+    );
+}
