@@ -56,10 +56,11 @@ fn steps_that_stand_on_each_other_are_limited() {
 #[test]
 fn any_number_of_subqueries_may_be_conditions() {
     // This one has an ordinary stack, because only some of the subqueries become joins.
-    let mut connection = database("create table w (a int); insert into w values (1), (2)").connect();
-    let conditions = Vec::from_iter((3..1500).map(|other| format!("a in (select 1 union select {other})")));
-    assert_eq!(
-        value(&mut connection, &format!("select sum(a) from w where {}", conditions.join(" and "))),
-        "1"
-    );
+    let mut connection = database("create table w (a int); insert into w values (1), (2), (4)").connect();
+    let mut conditions = vec!["a in (select 1 union select 2 union select 4)"; 1500];
+    // The first condition is a join and the last is none, and each takes one row away.
+    conditions[0] = "a in (select 1 union select 2)";
+    conditions[1499] = "a in (select 1 union select 4)";
+    let query = format!("select sum(a) from w where {}", conditions.join(" and "));
+    assert_eq!(value(&mut connection, &query), "1");
 }
