@@ -50,7 +50,8 @@ impl ProtocolSession {
             .as_mut()
             .ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, "the session has ended"))?;
         lock(&self.buffers.input).extend_from_slice(messages);
-        if let Poll::Ready(outcome) = backend.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        let serve = || backend.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        if let Poll::Ready(outcome) = orrery_drivers::with_statement_stack(serve) {
             self.backend = None;
             outcome?;
         }

@@ -3,6 +3,7 @@
 use crate::stream::Link;
 use orrery_base::Result;
 use orrery_base::time::Micros;
+use orrery_drivers::with_statement_stack;
 use orrery_engine::{Task, TaskRunner};
 use std::future::ready;
 use std::pin::pin;
@@ -34,7 +35,7 @@ impl TaskRunner for Blocking<'_> {
 /// Returns the result of a future that awaits only a [`Blocking`] runner.
 #[inline]
 pub(crate) fn complete<T>(future: impl Future<Output = T>) -> T {
-    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+    match with_statement_stack(|| pin!(future).poll(&mut Context::from_waker(Waker::noop()))) {
         Poll::Ready(result) => result,
         Poll::Pending => unreachable!("a blocking runner never suspends"),
     }

@@ -9,6 +9,7 @@ use crate::stream::{Link, RowStream};
 #[cfg(not(target_family = "wasm"))]
 use crate::{remote, simulated};
 use orrery_base::{Error, Result};
+use orrery_drivers::with_statement_stack;
 use orrery_engine::{
     Cancel, CopyIn, CopyOut, Execution, ForText, Prepared, Rows, SchemaScript, StatementDescription,
     TableDescription, Tag,
@@ -118,7 +119,7 @@ impl Session {
     }
 
     pub(crate) fn prepare(&self, sql: &str) -> Result<Arc<Prepared>> {
-        match self {
+        with_statement_stack(|| match self {
             Session::Embedded(session) => session.prepare(sql),
             #[cfg(unix)]
             Session::Attached(session) => session.prepare(sql),
@@ -126,11 +127,11 @@ impl Session {
             Session::Simulated(session) => session.prepare(sql),
             #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.prepare(sql),
-        }
+        })
     }
 
     pub(crate) fn parse(&self, sql: &str) -> Result<Vec<Arc<Prepared>>> {
-        match self {
+        with_statement_stack(|| match self {
             Session::Embedded(session) => session.parse(sql),
             #[cfg(unix)]
             Session::Attached(session) => session.parse(sql),
@@ -138,15 +139,15 @@ impl Session {
             Session::Simulated(session) => session.parse(sql),
             #[cfg(not(target_family = "wasm"))]
             Session::Remote(session) => session.parse(sql),
-        }
+        })
     }
 
     pub(crate) fn prepare_text(&self, sql: &str) -> Result<ForText> {
-        match self {
+        with_statement_stack(|| match self {
             Session::Embedded(session) => session.prepare_text(sql),
             #[cfg(not(target_family = "wasm"))]
             _ => Ok(ForText { prepared: self.prepare(sql)?, params: Vec::new(), places: Default::default() }),
-        }
+        })
     }
 
     pub(crate) fn execute(

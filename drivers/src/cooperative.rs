@@ -5,7 +5,7 @@
 //! - S3: a task that waits for what nobody is left to give (a row lock of a transaction whose owner is the caller) is
 //!   cancelled, and [`CooperativeDriver::take_stuck`] says so, where a thread would sleep for ever.
 
-use crate::{Driver, run_loop};
+use crate::{Driver, run_loop, with_statement_stack};
 use orrery_base::Result;
 use orrery_base::disk::{DiskOp, DiskResult};
 use orrery_base::task::{Cancel, Task, lock};
@@ -98,7 +98,7 @@ impl CooperativeDriver {
         let waker = Waker::from(self.due.clone());
         loop {
             self.due.0.store(false, Ordering::Release);
-            let answer = background.task.poll(&waker, self.inner.now());
+            let answer = with_statement_stack(|| background.task.poll(&waker, self.inner.now()));
             let mut waiting = background.task.take_requests();
             let is_waiting = waiting.is_empty() && !self.due.0.load(Ordering::Acquire);
             while !waiting.is_empty() {

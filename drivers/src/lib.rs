@@ -36,6 +36,7 @@ pub mod resources;
 pub mod served;
 #[cfg(unix)]
 pub mod sockets;
+mod stack;
 mod streams;
 pub mod test;
 #[cfg(not(target_family = "wasm"))]
@@ -52,6 +53,7 @@ pub use huge_pages::HUGE_PAGES;
 pub use memory::MemoryDriver;
 #[cfg(not(target_family = "wasm"))]
 pub use pool::ThreadedDriver;
+pub use stack::with_statement_stack;
 pub use streams::Streams;
 pub use test::{Nastiness, TestDriver};
 
@@ -225,7 +227,7 @@ fn run_loop<T>(
     Parker::with_current(|parker| {
         let mut waiting = Vec::new();
         loop {
-            let answer = task.poll(parker.waker(), driver.now());
+            let answer = with_statement_stack(|| task.poll(parker.waker(), driver.now()));
             waiting.append(&mut task.take_requests());
             if let Poll::Ready(answer) = answer {
                 task.ended(|| driver.now());

@@ -111,7 +111,7 @@ impl Drop for Pool {
 impl Shared {
     fn work(&self, disk: &Disk) {
         while let Some(subtask) = self.next() {
-            run_subtask(disk, subtask);
+            crate::with_statement_stack(|| run_subtask(disk, subtask));
         }
     }
 

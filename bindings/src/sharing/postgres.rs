@@ -126,7 +126,8 @@ impl Wire {
         let waker = Waker::from(ringer.clone());
         let mut future = Box::pin(future);
         loop {
-            if let Poll::Ready(outcome) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            let serve = || future.as_mut().poll(&mut Context::from_waker(&waker));
+            if let Poll::Ready(outcome) = orrery_drivers::with_statement_stack(serve) {
                 return Ok(outcome);
             }
             let Awaited { interest, deadline } = std::mem::take(&mut *lock(&self.awaited));

@@ -5,12 +5,8 @@
 use orrery_tests::sessions::{database, value};
 use orrerydb::{Connection, SqlState};
 
-/// The tests' profile leaves the binder and the planner unoptimised, and their frames are then several times as large.
-const STACK_BYTES: usize = 128 << 20;
-
 fn with_one_row(test: fn(&mut Connection)) {
-    let run = move || test(&mut database("create table w (a int); insert into w values (1)").connect());
-    std::thread::Builder::new().stack_size(STACK_BYTES).spawn(run).unwrap().join().unwrap();
+    test(&mut database("create table w (a int); insert into w values (1)").connect());
 }
 
 fn assert_too_complex(connection: &mut Connection, query: &str) {
@@ -54,8 +50,22 @@ fn steps_that_stand_on_each_other_are_limited() {
 }
 
 #[test]
+fn a_long_report_runs_on_a_thread_with_rusts_default_stack() {
+    let report = || {
+        with_one_row(|connection| {
+            let grouped = |source: &str| format!("select max(a) as a from {source} group by a order by a");
+            assert_eq!(value(connection, &chain(60, grouped)), "1");
+            assert_eq!(
+                value(connection, &format!("select {}a{} from w", "abs(".repeat(150), ")".repeat(150))),
+                "1"
+            );
+        });
+    };
+    std::thread::Builder::new().stack_size(2 << 20).spawn(report).unwrap().join().unwrap();
+}
+
+#[test]
 fn any_number_of_subqueries_may_be_conditions() {
-    // This one has an ordinary stack, because only some of the subqueries become joins.
     let mut connection = database("create table w (a int); insert into w values (1), (2), (4)").connect();
     let mut conditions = vec!["a in (select 1 union select 2 union select 4)"; 1500];
     // The first condition is a join and the last is none, and each takes one row away.

@@ -22,9 +22,8 @@ static ALLOCATOR: Counting = Counting;
 
 /// Child processes, each of which takes every so-many-th case.
 const WORKER_COUNT: usize = 2;
-/// The stack of a main thread, and of the server's threads. Unoptimised code needs several times as much.
+/// The stack of a main thread, and of the server's threads.
 const STACK_BYTES: usize = 8 << 20;
-const QUICK_STACK_BYTES: usize = 128 << 20;
 /// A statement whose timeout is a tenth of a second does not run for so many seconds.
 const OVERDUE_SECONDS: u64 = 8;
 const QUICK_OVERDUE_SECONDS: u64 = 120;
@@ -37,8 +36,7 @@ fn main() -> ExitCode {
     let is_quick = words.iter().any(|it| it == "--quick");
     let wanted = words.iter().find(|it| !it.starts_with("--")).cloned().unwrap_or_default();
     if let Some(first) = words.iter().find_map(|it| it.strip_prefix("--from=")?.parse().ok()) {
-        let stack =
-            std::thread::Builder::new().stack_size(if is_quick { QUICK_STACK_BYTES } else { STACK_BYTES });
+        let stack = std::thread::Builder::new().stack_size(STACK_BYTES);
         let worker = stack.spawn(move || work(first, &wanted, is_quick)).expect("a thread");
         let overdue = if is_quick { QUICK_OVERDUE_SECONDS } else { OVERDUE_SECONDS };
         std::thread::spawn(move || watch(overdue));

@@ -1,0 +1,61 @@
+//! A larger stack for statements in builds without optimisation, which is how Cargo builds a dependant's tests.
+//!
+//! The limits on nesting assume 8 MiB and optimised code. Unoptimised frames are about ten times as large, so an ordinary report
+//! could overflow the 2 MiB of a test's thread. Optimised builds stay on the caller's stack, because runtimes that we call back
+//! into, such as Python and Java, know its bounds.
+
+/// Runs `work` with a stack on which any statement within the limits fits, if that of an optimised build would.
+#[cfg(not(own_stack))]
+#[inline(always)]
+pub fn with_statement_stack<T>(work: impl FnOnce() -> T) -> T {
+    work()
+}
+
+#[cfg(own_stack)]
+pub use own::with_statement_stack;
+
+#[cfg(own_stack)]
+mod own {
+    use corosensei::stack::DefaultStack;
+    use std::cell::RefCell;
+
+    /// This is address space. Only the pages that a statement touches take memory.
+    const STACK_BYTES: usize = 128 << 20;
+
+    thread_local! {
+        /// It is borrowed while the thread runs on it, and `None` if the system refused it.
+        static STACK: RefCell<Option<DefaultStack>> = RefCell::new(DefaultStack::new(STACK_BYTES).ok());
+    }
+
+    /// Runs `work` on a large stack that belongs to this thread.
+    pub fn with_statement_stack<T>(work: impl FnOnce() -> T) -> T {
+        let mut work = Some(work);
+        let mut run = || work.take().expect("the work runs once")();
+        let switch = |stack: &RefCell<Option<DefaultStack>>| {
+            Some(corosensei::on_stack(stack.try_borrow_mut().ok()?.as_mut()?, &mut run))
+        };
+        // The thread stays where it is if it is on that stack already, could not get one, or has freed it as it ends.
+        STACK.try_with(switch).ok().flatten().unwrap_or_else(run)
+    }
+}
+
+#[cfg(all(test, own_stack))]
+mod tests {
+    use super::with_statement_stack;
+    use std::hint::black_box;
+
+    fn descend(megabytes: usize) -> usize {
+        let frame = black_box([1_u8; 1 << 20]);
+        if megabytes == 0 { 0 } else { descend(megabytes - 1) + usize::from(frame[0]) }
+    }
+
+    #[test]
+    fn a_small_thread_gets_room_for_nested_work_and_after_a_panic() {
+        let work = || {
+            assert!(std::panic::catch_unwind(|| with_statement_stack(|| panic!("a bug"))).is_err());
+            with_statement_stack(|| with_statement_stack(|| descend(20)))
+        };
+        let thread = std::thread::Builder::new().stack_size(256 << 10).spawn(work).unwrap();
+        assert_eq!(thread.join().unwrap(), 20);
+    }
+}
