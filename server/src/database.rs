@@ -96,6 +96,12 @@ impl Database {
         !store.is_poisoned() && !store.is_following() && store.refuse_if_read_only().is_ok()
     }
 
+    /// Whether it is in order, but another node takes its writes.
+    pub(crate) fn is_following(&self) -> bool {
+        let store = self.engine.store();
+        store.is_following() && !store.is_poisoned()
+    }
+
     /// Restarts the time after which it counts as idle.
     pub(crate) fn touch(&self) {
         self.used_at.store(self.platform.now(), Ordering::Relaxed);

@@ -40,10 +40,14 @@ def test_on_a_cluster(tmp_path, browse):
             cluster.start(node, "--http", f"{HOST}:{port}")
         cluster.found()
         leader = cluster.leader()
-        cluster.kill(cluster.follower())
+        killed = cluster.follower()
+        cluster.kill(killed)
         token = (tmp_path / f"data{leader}/http.token").read_text().strip()
         libpq = {"PGPORT": cluster.ports[leader], "PGUSER": cluster.user}
         browse("cluster", CONSOLE_URL=f"http://{HOST}:{ports[leader]}/", CONSOLE_TOKEN=token, **libpq)
+        (follower,) = set(NODES) - {leader, killed}
+        token = (tmp_path / f"data{follower}/http.token").read_text().strip()
+        browse("follower", CONSOLE_URL=f"http://{HOST}:{ports[follower]}/", CONSOLE_TOKEN=token, **libpq)
 
 
 def test_with_shards(tmp_path, browse):

@@ -8,7 +8,7 @@ import { card, panel } from "../ui/panel.js";
 
 /** @import { Row } from "../api.js" */
 /** @import { Column, GridState } from "../ui/grid.js" */
-/** @typedef {{ name: string, connections: number, writable: boolean, closed?: boolean }} Database */
+/** @typedef {{ name: string, connections: number, writable: boolean, following?: boolean, closed?: boolean }} Database */
 
 const REFRESH_SECONDS = 5;
 
@@ -29,7 +29,7 @@ const NODES = [
 /** @type {Column<Database>[]} */
 const DATABASES = [
   { title: "Database", cell: (it) => it.name },
-  { title: "State", cell: (it) => (it.closed ? badge("closed") : it.writable ? badge("writable", "good") : badge("read-only", "warning")) },
+  { title: "State", cell: stateBadge },
   { title: "Connections", class: "number", cell: (it) => number(it.connections), key: (it) => it.connections },
 ];
 
@@ -61,6 +61,13 @@ export function clusterView() {
     return h("div", {}, grid("Members", NODES, rows, nodeState), !leads && empty("Only the leader knows how far the others lag."));
   }, REFRESH_SECONDS);
   return [session.user && card("Nodes", nodes), server];
+}
+
+/** @param {Database} database */
+function stateBadge(database) {
+  if (database.closed) return badge("closed");
+  if (database.following) return badge("follows the leader", "good");
+  return database.writable ? badge("writable", "good") : badge("read-only", "warning");
 }
 
 /** @param {{ state: string, alerts: Row[], databases: Row[] } | null} archive @param {GridState} state */

@@ -178,7 +178,7 @@ async fn status(visit: &Visit, headers: &HeaderMap) -> Result<serde_json::Value,
     let (token, server) = (visit.operator(headers).await?, &visit.server);
     let databases = server.databases.all().into_iter().filter(|it| token.is_for(&it.name)).map(|it| {
         let connections = server.clients.count(|entry| entry.database == it.name);
-        json!({ "name": it.name, "connections": connections, "writable": it.is_writable() })
+        json!({ "name": it.name, "connections": connections, "writable": it.is_writable(), "following": it.is_following() })
     });
     let idle = server.databases.idle_names().into_iter().filter(|it| token.is_for(it));
     let databases = databases
