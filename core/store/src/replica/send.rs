@@ -22,7 +22,9 @@ use std::collections::VecDeque;
 const RESEND_TICKS: u64 = 10;
 /// Ticks without an acknowledgement after which the transfer is given up.
 const TIMEOUT_TICKS: u64 = 50;
-/// How often the pause after a failure is doubled.
+/// Ticks between two reports that the log could not be read.
+const REPORT_TICKS: u64 = 100;
+/// How often the pause after a failed snapshot is doubled.
 const DOUBLING_COUNT_MAX: u32 = 4;
 /// The size of a transfer's first chunk. Later ones grow while they are acknowledged within [`RESEND_TICKS`].
 const CHUNK_BYTES_MIN: usize = 32 << 10;
@@ -58,13 +60,13 @@ struct Backoff {
 
 impl Backoff {
     /// Errors: the reason why the node has halted.
-    async fn after_attempt(&mut self, has_failed: bool, replica: &Replica, topic: Topic) -> Result<()> {
+    async fn after_attempt(&mut self, has_failed: bool, replica: &Replica) -> Result<()> {
         if !has_failed {
             self.failure_count = 0;
             return Ok(());
         }
         for _ in 0..1 << self.failure_count {
-            replica.pause(topic).await?;
+            replica.pause(Topic::SendSnapshot).await?;
         }
         self.failure_count = DOUBLING_COUNT_MAX.min(self.failure_count + 1);
         Ok(())
@@ -179,7 +181,7 @@ impl SnapshotTransfer<'_> {
 impl Replicator<'_> {
     /// The background task that reads entries from disk for lagging followers. Runs until the node halts.
     pub(super) async fn send_from_log(self, cx: &Cx, replica: &Replica) -> Result<()> {
-        let mut backoff = Backoff::default();
+        let mut quiet_until = 0;
         loop {
             let message = replica.until(Topic::Load, |state| state.sending.loads.front().cloned()).await?;
             let Body::Append { entries, .. } = &message.body else {
@@ -187,7 +189,6 @@ impl Replicator<'_> {
             };
             let last = entries.last().map_or(0, |it| it.id.index);
             let loaded = load(cx, self.store.cipher(), entries.iter().map(|it| &it.payload)).await;
-            let mut has_failed = false;
             replica.with(|state| {
                 state.sending.loads.pop_front();
                 match loaded.map(Vec::into_iter) {
@@ -204,9 +205,10 @@ impl Replicator<'_> {
                         probe!(self.store.hooks, "replica: entries for a follower are gone");
                         state.node.compact(last.min(state.machine.resumable().index()));
                     }
-                    // Raft treats the append as lost and sends it again.
+                    // Raft treats the append as lost and sends it again. A pause here would hold up the other followers.
+                    Err(_) if state.ticks < quiet_until => {}
                     Err(error) => {
-                        has_failed = true;
+                        quiet_until = state.ticks + REPORT_TICKS;
                         state.record_event(format!(
                             "could not read the log for node {}: {error}",
                             number_of(message.to)
@@ -214,7 +216,6 @@ impl Replicator<'_> {
                     }
                 }
             });
-            backoff.after_attempt(has_failed, replica, Topic::Load).await?;
         }
     }
 
@@ -242,7 +243,7 @@ impl Replicator<'_> {
                 state.sending.index = None;
             });
             // Raft asks again at its next heartbeat, when the cause is most likely still there.
-            backoff.after_attempt(sent.is_err(), replica, Topic::SendSnapshot).await?;
+            backoff.after_attempt(sent.is_err(), replica).await?;
         }
     }
 
