@@ -4,6 +4,7 @@ pub mod catalog_rows;
 mod checks;
 pub mod external;
 mod features;
+mod height;
 pub mod incremental;
 mod key_bounds;
 mod likeness;

@@ -64,13 +64,6 @@ impl Logical {
     parts!(inputs, exprs, exprs, iter);
     parts!(inputs_mut, exprs_mut, exprs_mut, iter_mut, mut);
 
-    /// The nodes on the longest path down from this one, along which the planner recurses.
-    /// Joins and windows count twice, because they take more of the stack.
-    pub fn height(&self) -> usize {
-        let is_large = matches!(self, Logical::Join { .. } | Logical::Apply { .. } | Logical::Window { .. });
-        1 + usize::from(is_large) + self.inputs().into_iter().map(Logical::height).max().unwrap_or(0)
-    }
-
     /// Whether `test` holds for any expression in the tree, or in one of those.
     pub fn any_expr(&self, test: &mut dyn FnMut(&Expr) -> bool) -> bool {
         self.exprs().into_iter().any(|expr| expr.any(test))

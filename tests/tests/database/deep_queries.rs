@@ -35,8 +35,10 @@ fn a_query_may_have_400_windows_and_so_may_each_arm_of_a_union() {
 #[test]
 fn steps_that_stand_on_each_other_are_limited() {
     with_one_row(|connection| {
-        let levels: [fn(&str) -> String; 3] = [
+        let levels: [fn(&str) -> String; 5] = [
             |source| windows(50, source),
+            |source| windows(50, &format!("w where a in (select a from {source})")),
+            |source| windows(50, &format!("(select (select a from {source}) as a) as one")),
             |source| {
                 format!("select {}a{} as a from {source}", "generate_series(1, ".repeat(50), ")".repeat(50))
             },

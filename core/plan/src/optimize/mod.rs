@@ -131,6 +131,7 @@ impl Default for Methods {
 
 /// Plans a query and the subqueries it uses.
 pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
+    crate::height::check_with_subqueries(&query, &input.statement.subqueries)?;
     guide::choose(input, query).map(Arc::new)
 }
 

@@ -7,7 +7,6 @@ use orrery_base::limits::EXPANDED_DEPTH_MAX;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_plan::external::FileAccess;
-use orrery_plan::logical::Logical;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,8 +18,6 @@ const COPY_FACTOR_MAX: usize = 8;
 /// Planning, evaluating and dropping an expression recurse over it.
 const HEIGHT_MAX: usize = 4000;
 const WINDOW_COUNT_MAX: usize = 400;
-/// The [height](Logical::height) of a query's tree. It has room for the most windows, each with its keys, in a stack of 8 MiB.
-const PLAN_HEIGHT_MAX: usize = 1250;
 /// A call of a SQL function takes as much stack as so many levels of expressions.
 const CALL_LEVEL_COUNT: usize = 4;
 /// The constants that folding adds to a statement's plan.
@@ -85,17 +82,6 @@ impl Limits {
         if count > WINDOW_COUNT_MAX {
             let message = format!("a query can have at most {WINDOW_COUNT_MAX} different windows");
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
-        }
-        Ok(())
-    }
-
-    /// Checks a bound query, with all that it reads from. Errors: 54001.
-    pub(super) fn check_plan_height(root: &Logical, at: u32) -> Result<()> {
-        if root.height() > PLAN_HEIGHT_MAX {
-            let detail =
-                "With its views and WITH queries expanded, too many of its steps stand on each other.";
-            let error = Error::new(SqlState::STATEMENT_TOO_COMPLEX, "query is too complex");
-            return Err(error.with_detail(detail).at(at));
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ impl Binder<'_> {
         });
         self.leave_level();
         let bound = bound?;
-        crate::bind::limits::Limits::check_plan_height(&bound.root, query.at)?;
+        bound.root.check_height().map_err(|error| error.at(query.at))?;
         Ok(bound)
     }
 
