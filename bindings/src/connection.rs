@@ -489,7 +489,9 @@ impl Connection {
         let driver = &*self.link.shared.driver;
         let session = self.session.embedded()?;
         match with_datums(params, |params| {
-            session.try_fast(&statement.0, params, &|| driver.now(), admits, take)
+            orrery_drivers::with_statement_stack(|| {
+                session.try_fast(&statement.0, params, &|| driver.now(), admits, take)
+            })
         }) {
             FastStep::Done(row_count) => Some(row_count),
             FastStep::General | FastStep::Load(_) | FastStep::Commit(..) => None,

@@ -205,7 +205,8 @@ impl State {
 
     /// The transaction is about to be rolled back (O2).
     pub(crate) fn end(&mut self) {
-        if self.rows.take().is_some() {
+        if let Some(rows) = self.rows.take() {
+            orrery_drivers::with_statement_stack(|| drop(rows));
             let message = "the transaction of this result was rolled back before it was read to its end";
             self.error = Some(Error::new(SqlState::INVALID_CURSOR_STATE, message));
             self.ahead.clear();
@@ -383,7 +384,7 @@ impl Drop for RowStream {
             return;
         }
         // A sort or join that was not read to its end leaves files behind.
-        lock(&self.state).rows = None;
+        orrery_drivers::with_statement_stack(|| lock(&self.state).rows = None);
         if let Some(task) = self.link.shared.embedded().and_then(orrery_engine::Database::tidy) {
             self.link.drive(task);
         }

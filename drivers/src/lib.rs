@@ -53,7 +53,7 @@ pub use huge_pages::HUGE_PAGES;
 pub use memory::MemoryDriver;
 #[cfg(not(target_family = "wasm"))]
 pub use pool::ThreadedDriver;
-pub use stack::with_statement_stack;
+pub use stack::{HAS_STATEMENT_STACK, with_statement_stack};
 pub use streams::Streams;
 pub use test::{Nastiness, TestDriver};
 
@@ -224,10 +224,10 @@ fn run_loop<T>(
     park_max: Option<Duration>,
     mut between: impl FnMut(),
 ) -> T {
-    Parker::with_current(|parker| {
+    let drive = move |parker: &Parker| {
         let mut waiting = Vec::new();
         loop {
-            let answer = with_statement_stack(|| task.poll(parker.waker(), driver.now()));
+            let answer = task.poll(parker.waker(), driver.now());
             waiting.append(&mut task.take_requests());
             if let Poll::Ready(answer) = answer {
                 task.ended(|| driver.now());
@@ -250,7 +250,8 @@ fn run_loop<T>(
                 driver.perform_some(&mut waiting);
             }
         }
-    })
+    };
+    with_statement_stack(|| Parker::with_current(drive))
 }
 
 /// The system's time.

@@ -4,7 +4,10 @@
 //! could overflow the 2 MiB of a test's thread. Optimised builds stay on the caller's stack, because runtimes that we call back
 //! into, such as Python and Java, know its bounds.
 
-/// Runs `work` with a stack on which any statement within the limits fits, if that of an optimised build would.
+/// Whether [`with_statement_stack`] leaves the caller's stack.
+pub const HAS_STATEMENT_STACK: bool = cfg!(own_stack);
+
+/// Runs `work` on the caller's stack.
 #[cfg(not(own_stack))]
 #[inline(always)]
 pub fn with_statement_stack<T>(work: impl FnOnce() -> T) -> T {
@@ -17,25 +20,35 @@ pub use own::with_statement_stack;
 #[cfg(own_stack)]
 mod own {
     use corosensei::stack::DefaultStack;
-    use std::cell::RefCell;
+    use std::cell::Cell;
 
     /// This is address space. Only the pages that a statement touches take memory.
     const STACK_BYTES: usize = 128 << 20;
 
     thread_local! {
-        /// It is borrowed while the thread runs on it, and `None` if the system refused it.
-        static STACK: RefCell<Option<DefaultStack>> = RefCell::new(DefaultStack::new(STACK_BYTES).ok());
+        /// It is taken out while the thread runs on it, so that `exit`, which drops this value, leaves it mapped.
+        static IDLE: Cell<Option<DefaultStack>> = Cell::new(DefaultStack::new(STACK_BYTES).ok());
+    }
+
+    /// Puts the stack back when the work returns or panics.
+    struct InUse(Option<DefaultStack>);
+
+    impl Drop for InUse {
+        fn drop(&mut self) {
+            if let Some(stack) = self.0.take() {
+                IDLE.set(Some(stack));
+            }
+        }
     }
 
     /// Runs `work` on a large stack that belongs to this thread.
     pub fn with_statement_stack<T>(work: impl FnOnce() -> T) -> T {
-        let mut work = Some(work);
-        let mut run = || work.take().expect("the work runs once")();
-        let switch = |stack: &RefCell<Option<DefaultStack>>| {
-            Some(corosensei::on_stack(stack.try_borrow_mut().ok()?.as_mut()?, &mut run))
-        };
-        // The thread stays where it is if it is on that stack already, could not get one, or has freed it as it ends.
-        STACK.try_with(switch).ok().flatten().unwrap_or_else(run)
+        let mut in_use = InUse(IDLE.try_with(Cell::take).ok().flatten());
+        match &mut in_use {
+            InUse(Some(stack)) => corosensei::on_stack(stack, work),
+            // The thread is on that stack already, could not get one, or has freed it as it ends.
+            InUse(None) => work(),
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use crate::run::{Ending, Problem};
 use crate::script::SETUP;
 use crate::search::{Failure, Next, Search};
 use crate::stage::Stage;
+use orrery_drivers::with_statement_stack;
 use orrerydb::{Connection, Isolation, Result, SqlState};
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
@@ -13,7 +14,7 @@ use std::sync::{Arc, Once};
 use std::thread;
 use std::time::Duration;
 
-/// The engine runs on the actors' threads, and its unoptimised frames are large.
+/// The engine runs on the actors' threads, and the limits on nesting assume this much.
 const STACK_BYTES: usize = 8 << 20;
 const FAILURE_DIRECTORY: &str = "orrery-failures";
 
@@ -149,7 +150,7 @@ impl<'a> Test<'a> {
         capture_panics();
         let (mut search, mut last) = (Search::new(options), None);
         loop {
-            let stage = match search.advance(last) {
+            let stage = match with_statement_stack(|| search.advance(last)) {
                 Next::Run(run) => &Stage::new(*run, true),
                 Next::End(verdict) => return verdict,
             };
@@ -157,11 +158,11 @@ impl<'a> Test<'a> {
                 for (actor, function) in self.functions.iter().enumerate() {
                     let thread = thread::Builder::new().stack_size(STACK_BYTES);
                     thread
-                        .spawn_scoped(scope, move || act(stage, actor, function))
+                        .spawn_scoped(scope, move || with_statement_stack(|| act(stage, actor, function)))
                         .expect("a thread for each actor");
                 }
             });
-            last = stage.close();
+            last = with_statement_stack(|| stage.close());
         }
     }
 }

@@ -203,3 +203,10 @@ fn a_failing_seed_of_the_simulator_replays() {
     };
     assert!(tables(0).is_empty() && !tables(replay.steps.len()).is_empty());
 }
+
+#[test]
+fn a_client_may_run_a_statement_near_the_limits_on_nesting() {
+    let calls = Vec::from_iter((0..400).map(|offset| format!("max(n) OVER (ORDER BY n + {offset})")));
+    let query = format!("SELECT greatest({}) FROM t", calls.join(", "));
+    counter().client("reader", |con| con.run(&query)).seeds(1).check();
+}

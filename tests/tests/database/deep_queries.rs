@@ -57,6 +57,11 @@ fn a_long_report_runs_on_a_thread_with_rusts_default_stack() {
         with_one_row(|connection| {
             let grouped = |source: &str| format!("select max(a) as a from {source} group by a order by a");
             assert_eq!(value(connection, &chain(60, grouped)), "1");
+            // Optimised code stays on this stack, which has no room for so many windows.
+            if orrery_drivers::HAS_STATEMENT_STACK {
+                assert_eq!(value(connection, &windows(400, "w")), "1");
+                drop(connection.query(&windows(400, "generate_series(1, 3) as a"), &[]).unwrap());
+            }
             assert_eq!(
                 value(connection, &format!("select {}a{} from w", "abs(".repeat(150), ")".repeat(150))),
                 "1"

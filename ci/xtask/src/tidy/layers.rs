@@ -164,6 +164,7 @@ const MAP: &[(&str, &[&str])] = &[
         "orrerydb-testing",
         &[
             "orrery-base",
+            "orrery-drivers",
             "orrery-store",
             "orrery-types",
             "orrery-sql",

@@ -102,7 +102,8 @@ impl Gateway {
         let shared = Arc::downgrade(&gateway.shared);
         thread::Builder::new().name("orrery-gateway".to_owned()).stack_size(STACK_BYTES).spawn(
             move || {
-                if let Err(error) = Director::new(clients, sockets, waker).serve(&shared)
+                let serve = || Director::new(clients, sockets, waker).serve(&shared);
+                if let Err(error) = orrery_drivers::with_statement_stack(serve)
                     && let Some(shared) = shared.upgrade()
                 {
                     lock(&shared).error = Some(failed(&error));
