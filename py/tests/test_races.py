@@ -14,6 +14,7 @@ from races.runs import database_url, scratch_postgres
 
 # PostgreSQL locks the parent again when a transaction updates a row a second time, although the foreign key is unchanged. Orrery does not.
 MISSED = [locks.foreign_key_deadlock]
+FOUND = [race for race in RACES if race not in MISSED]
 
 
 def connect():
@@ -30,7 +31,7 @@ def postgres_url():
         yield database_url(port)
 
 
-@pytest.mark.parametrize("race", [race for race in RACES if race not in MISSED])
+@pytest.mark.parametrize("race", [*FOUND[:2], *(pytest.param(race, marks=pytest.mark.slow) for race in FOUND[2:])])
 def test_the_race_is_found_and_its_export_repeats_it_on_postgresql(race, postgres_url, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with pytest.raises(SimulationFailure) as caught:
@@ -45,6 +46,7 @@ def test_the_race_is_found_and_its_export_repeats_it_on_postgresql(race, postgre
     assert exported.returncode == 0 and "Reproduced" in exported.stdout, exported.stdout + exported.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("race", RACES)
 def test_the_corrected_form_passes(race):
     assert simulate_race(race(fixed=True), seeds=4).statements > 0

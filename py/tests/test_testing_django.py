@@ -100,6 +100,7 @@ class WithoutPytest(unittest.TestCase):
     def test_buy(self):
         self.assertEqual(simulate(stocked, [buy], all_counted, seeds=2).seeds, 2)
 
+@pytest.mark.slow
 def test_twenty_statements():
     @transaction.atomic
     def order():
@@ -143,6 +144,7 @@ def test_the_manual(project):
     assert shell(project, "python manage.py showmigrations stock").split() == ["stock", "[", "]", "0001_initial"]
 
 
+@pytest.mark.slow
 def test_more_of_django(project):
     (project / "test_more.py").write_text(MORE_TESTS)
     output = shell(project, "python manage.py makemigrations stock && pytest --ds=shop.settings test_more.py")

@@ -72,6 +72,7 @@ def all_counted(con, results):
     assert con.execute(READ).fetchone()[0] == sum(result.error is None for result in results)
 
 
+@pytest.mark.slow
 def test_a_seed_repeats_its_run():
     def client(con):
         increment(con)
@@ -86,6 +87,7 @@ def test_a_seed_repeats_its_run():
     assert (replay.query(READ, step=step), replay.query(READ, step=step, client=writer)) == ([("0",)], [("1",)])
 
 
+@pytest.mark.slow
 def test_a_pool_keeps_its_connections_from_run_to_run():
     def configure(con):
         con.execute("SET lock_timeout = '77min'; LISTEN news; PREPARE one AS SELECT 1", prepare=False)
@@ -129,6 +131,7 @@ def test_the_timeout_of_a_pool_is_no_lost_connection():
     assert "PoolTimeout" in str(failure(COUNTER, [client], connect=connect, faults=["crash"]))
 
 
+@pytest.mark.slow
 def test_background_work_takes_turns():
     async def add(lock):
         con = await asyncpg.connect(url())
@@ -162,6 +165,7 @@ def test_a_background_thread_ends_with_its_run():
         thread.join()
 
 
+@pytest.mark.slow
 def test_a_timeout_beats_a_longer_sleep_but_not_a_client_that_is_held_back():
     async def wait_until_one(con):
         while not await con.fetchval(READ):
@@ -208,6 +212,7 @@ def test_outside_a_run_nothing_can_be_written():
         con.execute("CREATE TABLE lost (n int)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "expected"),
     [
@@ -250,6 +255,7 @@ def test_a_lost_connection_is_tolerated_and_other_errors_are_not():
     assert "connection is closed" in str(failure(COUNTER, [uses_a_closed_connection], connect=connect))
 
 
+@pytest.mark.slow
 def test_a_pipeline_is_one_transaction_that_others_can_interrupt(on_postgres):
     def add(con, *keys):
         with con.pipeline():
@@ -274,6 +280,7 @@ def test_others_run_between_the_statements_of_one_text(on_postgres):
     on_postgres(found)
 
 
+@pytest.mark.slow
 def test_copy_and_cursors(on_postgres):
     def load(con):
         with con.transaction(), con.cursor("keys") as keys:
@@ -304,6 +311,7 @@ def test_a_listener_is_woken():
         simulate(COUNTER, [lambda _: list(kept.notifies(stop_after=1)), notify], connect=connect, seeds=3)
 
 
+@pytest.mark.slow
 def test_one_client_with_threads_races_with_itself():
     def client(lock):
         def work(_):
@@ -364,6 +372,7 @@ def test_a_timeout_of_asyncio_cancels_a_statement_in_simulated_time():
     simulate(COUNTER, [client], connect=lambda: asyncpg.connect(url()), seeds=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
 def test_asynchronous_sqlalchemy(driver):
     sessions = async_sessionmaker(create_async_engine(url().replace("postgresql:", f"postgresql+{driver}:")))
@@ -381,6 +390,7 @@ def test_asynchronous_sqlalchemy(driver):
     assert simulate(COUNTER, [lambda session: add(session, "")] * 2, connect=sessions, faults=["crash"], seeds=12).faults > 0
 
 
+@pytest.mark.slow
 def test_async_functions_on_embedded_connections_interleave():
     async def client(con):
         count = con.execute(READ).fetchone()[0]
@@ -418,6 +428,7 @@ def test_without_the_clock_library_a_creation_time_is_only_warned_of(monkeypatch
     assert "time-machine" in summary.warnings[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [["crash"], ["failover"]])
 def test_a_migration_runs_once(faults, on_postgres):
     calls = itertools.count()
@@ -448,6 +459,7 @@ def test_an_export_says_where_postgresql_differs(on_postgres):
     )
 
 
+@pytest.mark.slow
 def test_an_export_asks_before_it_leaves_its_database_and_skips_what_was_refused(on_postgres):
     def setup(con):
         con.execute(f"{COUNTER}; CREATE ROLE ann LOGIN; GRANT ALL ON t TO ann")
@@ -483,6 +495,7 @@ def test_an_export_of_enums_and_of_rows_in_parts(on_postgres):
     on_postgres(found)
 
 
+@pytest.mark.slow
 def test_restarting_a_statement_hides_a_race_of_postgresql():
     def claim(con):
         con.execute("UPDATE t SET n = (SELECT n FROM t WHERE id = 1) + 1 WHERE id = 1")
@@ -491,6 +504,7 @@ def test_restarting_a_statement_hides_a_race_of_postgresql():
     assert simulate(COUNTER, [claim] * 2, all_counted, connect=connect, on_changed_row="restart", seeds=20).schedules > 2
 
 
+@pytest.mark.slow
 def test_clients_that_never_meet_are_warned_of():
     def own_row(con):
         (key,) = con.execute("INSERT INTO u DEFAULT VALUES RETURNING id").fetchone()

@@ -14,6 +14,7 @@ def database():
     """These tests do not use the shared server."""
 
 
+@pytest.mark.slow
 def test_alerts_reach_the_metrics_and_the_log(tmp_path):
     with site_in(tmp_path, "max_connections = 10") as site, ExitStack() as stack:
         db, *_ = [stack.enter_context(site.local("postgres")) for _ in range(9)]

@@ -61,6 +61,7 @@ def test_a_server_is_restored_with_the_databases_and_roles_of_a_time(site: Site)
     assert site.restored(COUNT, "--to", before, database="shop") == "500"
 
 
+@pytest.mark.slow
 def test_an_outage_stops_no_commit_and_leaves_no_gap(site: Site) -> None:
     server, moments = Archiver(site), []
     server.sql(CREATE)
@@ -101,6 +102,7 @@ def test_a_gap_and_a_second_writer_are_alerts(site: Site) -> None:
     assert site.restored(COUNT) == "1"
 
 
+@pytest.mark.slow
 def test_a_restored_server_never_displaces_its_original(site: Site) -> None:
     original = Archiver(site)
     original.sql(CREATE, ROW)
@@ -133,6 +135,7 @@ def test_a_subscriber_is_refused_if_it_has_changes_that_a_restore_has_lost(site:
         subscriber.execute(f"START_REPLICATION SLOT s LOGICAL {lost} (proto_version '1', publication_names 'p')")
 
 
+@pytest.mark.slow
 def test_a_successor_expires_the_timeline_before_it(site: Site) -> None:
     original = Archiver(site)
     original.sql(CREATE, ROW)

@@ -42,6 +42,7 @@ def manifest(site):
     return json.loads(site.bucket.objects["site/manifest"].splitlines()[0])
 
 
+@pytest.mark.slow
 def test_a_throttled_base_repeats_only_its_refused_objects(site):
     (site.home / "data").mkdir(mode=0o700)
     site.orrery("data/postgres.db", "-c", MEGABYTES.format(40))
@@ -109,6 +110,7 @@ def test_a_wrong_page_is_no_empty_archive(site):
     assert "NoSuchBucket" in site.restored(COUNT)
 
 
+@pytest.mark.slow
 def test_a_role_whose_credentials_expire(site):
     issued = {}
 
@@ -192,6 +194,7 @@ def test_azurite(site):
     assert site.orrery(":memory:", "-At", "-c", "SELECT a FROM 'az://backups/files/*.parquet'") == "7"
 
 
+@pytest.mark.slow
 def test_an_idle_server_says_so_and_wakes_for_a_commit(site):
     server = archive_and_restore(site)
     until(lambda: "idle_seconds" in manifest(site)["writer"])
@@ -225,6 +228,7 @@ def test_an_idle_cluster_is_quiet_and_still_fails_over(site, monkeypatch):
         until(lambda: site.restored(COUNT) == "101")
 
 
+@pytest.mark.slow
 def test_an_archive_of_ec3c169_is_restored_from_a_bucket_and_continued(site):
     with tarfile.open(Path(__file__).parents[2] / "cli/tests/data/released-ec3c169.tar.gz") as released:
         released.extractall(site.home, filter="data")

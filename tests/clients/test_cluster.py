@@ -112,6 +112,7 @@ def test_what_a_node_keeps_in_memory_follows_the_other_leaders(cluster: Cluster)
     assert cluster.value("SELECT count(*) FROM t") == 1
 
 
+@pytest.mark.slow
 def test_without_a_quorum_only_stale_reads_are_served(cluster: Cluster) -> None:
     cluster.value("INSERT INTO t DEFAULT VALUES")
     survivor = cluster.follower()
@@ -139,6 +140,7 @@ def test_nodes_are_restarted_in_turn_and_removed(cluster: Cluster) -> None:
     assert cluster.value("SELECT count(*) FROM orrery.cluster") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("damaged", "logged"), [(b"in no other page", "pages were replaced"), (b"a_name_in_the_catalog", "put aside")])
 def test_a_damaged_node_gets_rows_from_the_others(cluster: Cluster, damaged: bytes, logged: str) -> None:
     cluster.value("INSERT INTO t (v) VALUES ('a text that is in no other page'); CREATE TABLE a_name_in_the_catalog ()")

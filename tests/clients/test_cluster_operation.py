@@ -155,6 +155,7 @@ def test_the_preferred_leader_can_be_removed(cluster):
     until(lambda: all(sorted(it["voters"]) == [1, 2] for it in cluster.status(1)["databases"]))
 
 
+@pytest.mark.slow
 def test_the_key_changes_without_a_stop(cluster):
     cluster.found()
     key, new = cluster.home / "key", "a new secret, which is long enough\n"

@@ -56,6 +56,7 @@ def test_a_name_is_neither_a_pattern_nor_hidden_by_a_query(site):
     assert shell(site, f"SELECT sum(r1.a) FROM '{site.bucket.url}/backups/r1.csv?signature=a/b.c'") == "100"
 
 
+@pytest.mark.slow
 def test_a_large_object_appears_whole_or_not_at_all(site):
     rows = "SELECT repeat('x', 9999) || 1 / (4001 - n) FROM generate_series(1, {}) n"
     shell(site, f"COPY ({rows.format(4000)}) TO 's3://backups/large'")
@@ -65,6 +66,7 @@ def test_a_large_object_appears_whole_or_not_at_all(site):
     assert site.bucket.objects["large"] is whole and not site.bucket.uploads
 
 
+@pytest.mark.slow
 def test_a_failed_request_is_neither_damage_nor_the_end(site):
     shell(site, f"COPY ({WIDE}) TO 's3://backups/t.parquet'", f"COPY ({WIDE}) TO 's3://backups/t.csv' (FORMAT csv, HEADER)")
 
@@ -111,6 +113,7 @@ def test_a_timeout_does_not_wait_for_a_request(site):
         released.set()
 
 
+@pytest.mark.slow
 def test_a_timeout_does_not_wait_for_the_removal_of_its_parts(site):
     methods = []
 

@@ -138,6 +138,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow
 def test_the_client_connects_where_psql_does(source, files, tmp_path):
     present(source, files, "old")
     shutil.copyfile(files / "ca.crt", source.home / "ca.crt")

@@ -87,6 +87,7 @@ def sides(source: Source, server: Server, database: str) -> tuple[str, str]:
     return source.url(database), f"postgresql://{server.user}@{HOST}:{server.port}/{database}?sslmode=require"
 
 
+@pytest.mark.slow
 @on_both_in_ci
 @pytest.mark.parametrize("is_file", [True, False])
 def test_every_kind_of_change_arrives_once(theirs: Connection, sides: tuple[str, str], tmp_path: Path, is_file: bool) -> None:
@@ -112,6 +113,7 @@ def test_every_kind_of_change_arrives_once(theirs: Connection, sides: tuple[str,
         psycopg.connect(user="mover", password="se@cret").close()
 
 
+@pytest.mark.slow
 def test_losses_are_listed_before_anything_is_made(theirs: Connection, sides: tuple[str, str], tmp_path: Path) -> None:
     url, target = sides[0], str(tmp_path / "db")
     theirs.execute(f"{SIMPLE}; CREATE TABLE shapes (id serial, p gtsvector); CREATE TABLE keyless (n int); SELECT lo_create(7)")
@@ -143,6 +145,7 @@ def test_passwords_and_tls(source: Source, server: Server, theirs: Connection, d
     assert "invalid peer certificate" in check("postgres", f"sslmode=verify-ca&sslrootcert={server.certificate}", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["ADD more int; UPDATE t SET n = 2", "DROP CONSTRAINT small; UPDATE t SET n = 9"])
 def test_a_schema_change_stops_it(theirs: Connection, sides: tuple[str, str], change: str) -> None:
     theirs.execute(f"{SIMPLE}; ALTER TABLE t ADD CONSTRAINT small CHECK (n < 5)")
@@ -169,6 +172,7 @@ def query_file(path: Path, script: str) -> list[str]:
     return run(os.environ["ORRERY"], path, "-qAt", given=script).splitlines()
 
 
+@pytest.mark.slow
 @only_on_18
 @pytest.mark.parametrize("kind", ["STORED", "VIRTUAL"])
 def test_a_generated_column_stops_no_write(theirs: Connection, connection: Connection, sides: tuple[str, str], kind: str) -> None:
@@ -200,6 +204,7 @@ def test_a_table_that_loses_its_key_is_withdrawn(theirs: Connection, connection:
     assert connection.execute("TABLE t").fetchall() == [(1, 2)]
 
 
+@pytest.mark.slow
 @on_both_in_ci
 def test_a_role_without_superuser_moves_its_own_tables(source: Source, theirs: Connection, database: str, tmp_path: Path) -> None:
     sides = source.url(database, "tenant:made-up"), str(tmp_path / "db")
@@ -230,6 +235,7 @@ def test_the_selection_is_remembered(theirs: Connection, connection: Connection,
     assert sorted(name for (name,) in moved) == ["Shop.a", "rest", "shop_b", "shop_b_id_seq"]
 
 
+@pytest.mark.slow
 @only_on_18
 @pytest.mark.parametrize(
     "locale", ["LOCALE 'C.UTF-8'", "LOCALE_PROVIDER icu ICU_LOCALE 'sv-SE'", "LOCALE_PROVIDER builtin BUILTIN_LOCALE 'PG_UNICODE_FAST'"]
@@ -245,6 +251,7 @@ def test_the_locale_arrives(source: Source, database: str, tmp_path: Path, local
         assert query_file(tmp_path / "db", query) == [name for (name,) in theirs.execute(query)]
 
 
+@pytest.mark.slow
 def test_owner_and_settings_arrive(theirs: Connection, sides: tuple[str, str], database: str) -> None:
     theirs.execute(f"""ALTER DATABASE {database} OWNER TO mover; REVOKE ALL ON DATABASE {database} FROM PUBLIC;
         ALTER DATABASE {database} SET search_path = "My, app", public; ALTER DATABASE {database} SET timezone = 'Asia/Tokyo';
@@ -296,6 +303,7 @@ def test_a_foreign_key_to_changing_partitions_stays(theirs: Connection, connecti
         connection.execute("INSERT INTO r VALUES (3)")
 
 
+@pytest.mark.slow
 def test_rows_that_the_source_has_are_not_checked_again(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
     theirs.execute(f"""{SIMPLE}; CREATE FUNCTION cap() RETURNS int LANGUAGE sql AS 'SELECT max(n) FROM t';
         CREATE DOMAIN capped AS int CONSTRAINT under_cap CHECK (VALUE <= cap());
@@ -311,6 +319,7 @@ def test_rows_that_the_source_has_are_not_checked_again(theirs: Connection, conn
     assert dict(connection.execute(query).fetchall()) == expected
 
 
+@pytest.mark.slow
 def test_a_rehearsal_warns_and_following_goes_on(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
     theirs.execute(f"{SIMPLE}; CREATE MATERIALIZED VIEW ratios AS SELECT 10 / n FROM t; UPDATE t SET n = 0")
     with running(*sides, up_to="the switch would fail: REFRESH"):
@@ -323,6 +332,7 @@ def test_a_rehearsal_warns_and_following_goes_on(theirs: Connection, connection:
     assert "the target has 2 rows" in migrate(*sides, "--rehearse", status=1)
 
 
+@pytest.mark.slow
 def test_the_switch_refuses_wider_privileges(theirs: Connection, connection: Connection, sides: tuple[str, str], database: str) -> None:
     group, member = f"{database}_group", f"{database}_member"
     theirs.execute(f"{SIMPLE}; CREATE ROLE {group}; CREATE ROLE {member} IN ROLE {group}; GRANT SELECT (n) ON t TO {group}")
@@ -336,6 +346,7 @@ def test_the_switch_refuses_wider_privileges(theirs: Connection, connection: Con
     migrate(*sides, "--switch")
 
 
+@pytest.mark.slow
 @on_both_in_ci
 def test_createrole_keeps_its_reach(source: Source, theirs: Connection, sides: tuple[str, str], database: str) -> None:
     manager = f"{database}_manager"
@@ -372,6 +383,7 @@ def test_a_trigger_sees_the_comment_before_its_statement(theirs: Connection, con
                 assert side.execute("DELETE FROM seen RETURNING query").fetchall() == [(query,)]
 
 
+@pytest.mark.slow
 def test_large_objects_arrive(theirs: Connection, connection: Connection, sides: tuple[str, str]) -> None:
     theirs.execute("SELECT lo_from_bytea(n, 'old') FROM generate_series(1, 4) n; SELECT lo_put(1, 1 << 20, 'second chunk')")
     assert "4 large objects: 4 copied" in migrate(*sides, "--rehearse")
@@ -381,6 +393,7 @@ def test_large_objects_arrive(theirs: Connection, connection: Connection, sides:
     assert sorted(connection.execute(query)) == sorted(theirs.execute(query))
 
 
+@pytest.mark.slow
 @only_on_18
 def test_a_membership_keeps_its_options(theirs: Connection, sides: tuple[str, str], tmp_path: Path) -> None:
     theirs.execute(f"""{SIMPLE}; CREATE ROLE payroll; GRANT ALL ON t TO payroll; CREATE ROLE desk; CREATE ROLE heir NOINHERIT;

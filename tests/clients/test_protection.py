@@ -57,6 +57,7 @@ def served(home, words, kills=False):
             process.kill() if kills else process.terminate()
 
 
+@pytest.mark.slow
 def test_a_file_is_converted_copied_and_gets_other_keys(tmp_path):
     value("x.db", PEOPLE)
     assert marked(tmp_path)
@@ -89,6 +90,7 @@ def test_exchanged_pages_are_damage(tmp_path):
     value("x.db --key-file a", "SELECT max(notes) FROM people", fails="fails authentication")
 
 
+@pytest.mark.slow
 def test_a_server_writes_nothing_in_clear_while_its_key_is_replaced(tmp_path):
     with served(tmp_path, "--data data --archive archive --key-file a", kills=True) as connect, connect() as db:
         db.execute(PEOPLE)
@@ -117,6 +119,7 @@ def test_a_server_writes_nothing_in_clear_while_its_key_is_replaced(tmp_path):
         assert db.execute(f"SELECT count(*) FROM people, pg_roles WHERE rolname = '{MARKER}'").fetchall() == [(599,)]
 
 
+@pytest.mark.slow
 def test_erased_rows_leave_the_files_the_past_and_a_restore(tmp_path):
     with served(tmp_path, "--data data --archive archive") as connect, connect() as db, connect() as old:
         until(lambda: (tmp_path / "archive/manifest").exists() and '"postgres":[' in (tmp_path / "archive/manifest").read_text())

@@ -40,6 +40,7 @@ def check_with_all_nodes(cluster):
     return until(look)
 
 
+@pytest.mark.slow
 def test_a_replica_that_cannot_start_is_reported_and_stops_no_other(cluster):
     node = cluster.follower()
     folder = first_replica(cluster, node)
@@ -68,6 +69,7 @@ def test_an_overwritten_replica_is_replaced(cluster):
     assert cluster.value("SELECT count(*) FROM orrery.shard_decisions WHERE reason LIKE '%is damaged'") == 1
 
 
+@pytest.mark.slow
 def test_a_node_that_stops_during_the_check_is_not_taken_for_whole(cluster):
     leader, node = cluster.leader(), cluster.follower()
     folder = first_replica(cluster, node)
@@ -84,6 +86,7 @@ def test_a_node_that_stops_during_the_check_is_not_taken_for_whole(cluster):
         assert f"node {node}: it does not answer" in checking.result()
 
 
+@pytest.mark.slow
 def test_replicas_that_come_and_go_are_no_damage(tmp_path):
     with cluster_in(tmp_path, "--election-timeout", "2s") as cluster, ThreadPoolExecutor() as pool:
         cluster.found()

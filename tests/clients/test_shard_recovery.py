@@ -70,6 +70,7 @@ def test_a_shard_without_a_majority_is_replaced_online(five, command, row_count)
     assert five.value("SELECT count(*) FROM t", 1) == row_count + 3
 
 
+@pytest.mark.slow
 def test_the_leader_names_a_shard_whose_replicas_were_wiped(five):
     assert until(lambda: replicas(five)) == [1, 2, 3]
     shard = five.value("SELECT shard FROM orrery.shards")
@@ -118,6 +119,7 @@ def test_a_new_cluster_gets_the_same_shards(tmp_path, way):
         assert [new.value(SUM, node) for node in NODES] == [6] * 3
 
 
+@pytest.mark.slow
 def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
     for name in ("old", "new"):
         (tmp_path / name).mkdir()
@@ -159,6 +161,7 @@ def test_a_new_cluster_loads_its_shards_from_the_archive(tmp_path):
         assert new.command(2, "check") == "the check has found nothing wrong\n"
 
 
+@pytest.mark.slow
 def test_a_batch_with_many_keys_is_staged_in_little_memory(tmp_path):
     with cluster_in(tmp_path, "-o", "memory=16MB", "--election-timeout", "3s") as cluster:
         cluster.found()

@@ -256,6 +256,7 @@ def test_a_node_that_lost_its_disk_gets_each_row_once(cluster):
     assert cluster.value(TOTAL, node) == 300
 
 
+@pytest.mark.slow
 def test_a_node_with_shards_is_not_removed_and_all_can_restart(cluster):
     assert "drain 3" in cluster.command(1, "remove", "3")
     assert "needs 3 nodes" in cluster.command(1, "drain", "3")

@@ -47,6 +47,7 @@ def cluster(tmp_path_factory):
         yield made
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["hash", "range"])
 def test_joins_and_sorts_in_shards_give_what_ordinary_tables_give(cluster, method):
     own_writes = ["SELECT", "UPDATE users SET score = 2 WHERE id % 3 = 0", "DELETE FROM orders WHERE total > 94"]
@@ -62,6 +63,7 @@ def test_joins_and_sorts_in_shards_give_what_ordinary_tables_give(cluster, metho
             sharded.execute("SELECT sum(total / score) FROM orders JOIN users u ON u.id = user_id")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "key"),
     [

@@ -166,6 +166,7 @@ def test_a_cursor_locks_only_the_rows_that_were_fetched(cluster):
         assert cluster.value("SELECT min(id) FROM (SELECT id FROM sharded.notes FOR UPDATE SKIP LOCKED) free", 2) == 3
 
 
+@pytest.mark.slow
 def test_a_cursor_keeps_its_snapshot_through_splits_and_staged_writes(cluster):
     cluster.value("CREATE TABLE paged (id int PRIMARY KEY, n int); ALTER TABLE paged SHARD BY RANGE")
     cluster.value("INSERT INTO paged SELECT id, 0 FROM generate_series(1, 9000) id")
@@ -189,6 +190,7 @@ def test_a_cascade_finds_a_row_that_an_earlier_action_has_changed(cluster):
         assert rows_of(client, "DELETE FROM p WHERE id <= 3; TABLE c") == []
 
 
+@pytest.mark.slow
 def test_rows_that_are_too_large_for_one_batch_still_conflict(cluster):
     cluster.value("CREATE TABLE wide (id int PRIMARY KEY, body text); ALTER TABLE wide SHARD BY HASH")
     cluster.value("INSERT INTO wide SELECT n, repeat('x', 100000) FROM generate_series(1, 100) n")
@@ -196,6 +198,7 @@ def test_rows_that_are_too_large_for_one_batch_still_conflict(cluster):
         assert client.execute("INSERT INTO wide SELECT generate_series(1, 110) ON CONFLICT DO NOTHING").rowcount == 10
 
 
+@pytest.mark.slow
 def test_a_statement_of_a_transaction_that_has_lost_its_locks_is_not_restarted(cluster):
     lost = NODES[-1]
     for shard in cluster.value("SELECT array_agg(DISTINCT shard) FROM orrery.shards"):

@@ -40,6 +40,7 @@ def is_running(process):
     return status.exists() and "State:\tZ" not in status.read_text()
 
 
+@pytest.mark.slow
 def test_the_manual_with_node_postgres(node_project):
     section = MANUAL.partition("\n## node-postgres")[2].partition("\n## ")[0]
     program, command, diff = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)
@@ -59,6 +60,7 @@ def test_the_manual_with_node_postgres(node_project):
     assert "partial update at seed" in simulate(*arguments, "--faults", "unknown_commit", status=1)
 
 
+@pytest.mark.slow
 def test_one_program_races_with_itself_through_a_pool(node_project):
     Path("both.mjs").write_text("""
         import pg from "pg";
@@ -91,6 +93,7 @@ def test_a_migration_runs_once_and_files_come_as_people_save_them():
     assert orrery("replay", *map(str, Path("orrery-failures").iterdir()), "--step=0", "-c", "TABLE t", "--format=csv", status=0) == "n\n0\n"
 
 
+@pytest.mark.slow
 def test_an_exit_is_put_down_to_the_error_before_it():
     write = ["--setup", COUNTER, "--client", f"{PSQL} -c 'UPDATE t SET n = 1'", "--seeds=12"]
     assert re.search(r"[1-9]\d* faults \(\d+ crash, \d+ unknown_commit\)", simulate(*write, "--faults=crash,unknown_commit", status=0))

@@ -149,6 +149,7 @@ def test_idle_databases_are_closed_and_behave_as_before(site):
     assert not closed(site) & {"ann", "bob", site.owner}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_a_closed_file_gets_changes_of_roles(site, is_killed):
     site.reload("idle_database_seconds = 1\nmax_idle_databases = 0")

@@ -17,6 +17,7 @@ COUNT = "SELECT count(*) FROM t WHERE v LIKE md5(n::text) || '%'"
 STORE = ("--object-store", "s3://backups/cold")
 
 
+@pytest.mark.slow
 def test_a_bucket_through_an_outage_a_restore_and_a_drop(tmp_path: Path) -> None:
     with site_in(tmp_path) as site:
         site.archive = "archive"
@@ -85,6 +86,7 @@ def test_each_node_has_its_own_objects(tmp_path: Path) -> None:
         until(lambda: cluster.value("SELECT state = 'done' FROM orrery.erasures"))
 
 
+@pytest.mark.slow
 def test_a_leader_says_why_it_cannot_send_a_snapshot(tmp_path: Path) -> None:
     with site_in(tmp_path) as site, patch.dict(os.environ, site.environment, clear=True), cluster_in(tmp_path, *STORE) as cluster:
         cluster.found()

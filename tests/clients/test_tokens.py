@@ -159,6 +159,7 @@ def test_policies_read_claims_that_no_session_can_change(site):
         site.remote("web", "web", token(), options='-c orrery.claims={"sub":"bob"}')
 
 
+@pytest.mark.slow
 def test_a_session_ends_with_its_token(site):
     key = site.sql("CREATE API KEY brief FOR job", database="web")
     with site.remote("web", "web", token(exp=time.time() + 3)) as expiring, site.remote("web", "job", key) as revoked:

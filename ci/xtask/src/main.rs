@@ -85,7 +85,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("deny", _) => cargo_deny::run(&words),
         ("bindings" | "doors", []) => bindings::run(),
         ("bindings" | "doors", [binding]) if binding == "c" => bindings::c::run(),
-        ("bindings" | "doors", [binding]) if binding == "python" => bindings::python::run(),
+        ("bindings" | "doors", [binding]) if binding == "python" => bindings::python::run_quickly(),
         ("bindings" | "doors", [binding]) if binding == "node" => bindings::javascript::node(),
         ("bindings" | "doors", [binding]) if binding == "browser" => bindings::javascript::browser(),
         ("bindings" | "doors", [binding]) if binding == "quick" => bindings::javascript::run_quickly(),

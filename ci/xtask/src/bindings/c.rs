@@ -17,8 +17,16 @@ const VALGRIND: &[&str] = &[
     "--errors-for-leak-kinds=definite",
 ];
 
-/// Builds and walks it.
+/// Builds and walks it, under valgrind too.
 pub fn run() -> Result<Outcome, Failure> {
+    match run_quickly()? {
+        Outcome::Passed => under_valgrind(),
+        skipped @ Outcome::Skipped(_) => Ok(skipped),
+    }
+}
+
+/// Builds and walks it. Only the address sanitizer watches its memory.
+pub fn run_quickly() -> Result<Outcome, Failure> {
     let wanted = [
         ("gcc", "gcc"),
         ("g++", "g++"),
@@ -97,15 +105,11 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     let link: Vec<String> = std::iter::once(archive).chain(private).collect();
     gcc("capi/examples/shop.c", "shop-static", &[], &link)?;
 
-    for (name, wrapper) in [("conformance", &[][..]), ("conformance", VALGRIND), ("conformance-asan", &[])] {
-        let scratch = folder("c-scratch")?;
-        let scratch = scratch.to_string_lossy();
-        let program = built(name);
-        let mut command: Vec<&str> = if wrapper.is_empty() { Vec::new() } else { vec!["valgrind"] };
-        command.extend(wrapper);
-        command.extend([&*program, STEPS, &*scratch]);
-        let valgrind = if wrapper.is_empty() { "" } else { " under valgrind" };
-        compare(&format!("C, {name}{valgrind}"), &run(&command)?)?;
+    for name in ["conformance", "conformance-asan"] {
+        compare(
+            &format!("C, {name}"),
+            &run(&[&built(name), STEPS, &folder("c-scratch")?.to_string_lossy()])?,
+        )?;
     }
     hold("C, a program of release 0.1", &run(&[&built("release")])?, "capi/tests/release_0_1.txt")?;
     run(&[&built("frozen_ec3c169"), &folder("c-scratch")?.to_string_lossy()])?;
@@ -113,10 +117,20 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     run(&[&built("sharing"), &folder("c-scratch")?.to_string_lossy()])?;
     run(&[&built("misuse-asan")])?;
     run(&[&built("subscriptions-asan")])?;
-    let misuse = built("misuse");
-    run(&[&["valgrind"], VALGRIND, &[&misuse]].concat())?;
     page("c", &[run(&[&built("shop")])?, run(&[&built("shop-static")])?])?;
     cpp(prefix).map(|()| Outcome::Passed)
+}
+
+/// Runs programs that [`walk`] has built.
+fn under_valgrind() -> Result<Outcome, Failure> {
+    let bindings = target_folder().join("bindings");
+    let watched = |name: &str| {
+        let valgrind = program("valgrind").args(VALGRIND).args([bindings.join("c").join(name)]);
+        valgrind.env("LD_LIBRARY_PATH", bindings.join("prefix/lib"))
+    };
+    let transcript = watched("conformance").args([STEPS]).args([folder("c-scratch")?]).output()?;
+    compare("C, conformance under valgrind", &transcript)?;
+    watched("misuse").run()
 }
 
 /// The page's program is the example, and what it prints is what the page says.

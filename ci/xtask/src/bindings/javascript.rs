@@ -167,12 +167,12 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let (native, files) = (native_shell()?, repository_root().join("py/tests/files.py"));
     let arguments = [text(&native), python, text(files), text(scripts.join("demo.png"))];
     script("walk").args(&arguments).run()?;
+    script("shared").run()?;
     if how == Build::Shipped {
         script("parts").run()?;
+        let installed = install(built, "node-bundled")?.join("node_modules/orrerydb");
+        script("bundlers").args([installed, repository_root().join("examples/vite")]).run()?;
     }
-    script("shared").run()?;
-    let installed = install(built, "node-bundled")?.join("node_modules/orrerydb");
-    script("bundlers").args([installed, repository_root().join("examples/vite")]).run()?;
     script("replay").args(&arguments).run()?;
     script("cluster").args(&arguments).run()
 }

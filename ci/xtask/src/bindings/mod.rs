@@ -17,7 +17,7 @@ const TRANSCRIPT: &str = "tests/conformance/transcript.txt";
 
 /// All of them. What is missing for one is said, and the others run.
 pub fn run() -> Result<Outcome, Failure> {
-    Ok(c::run()?.and(python::run()?).and(javascript::run()?))
+    Ok(c::run()?.and(python::run_quickly()?).and(javascript::run()?))
 }
 
 /// Builds what the plain `cargo build` builds, the C library and the shell among it. One package alone would have other features of

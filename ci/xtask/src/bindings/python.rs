@@ -13,13 +13,25 @@ const MISSING: &str = "the Python binding needs python3, 3.10 or newer, with ven
 const SPARK_TESTS: &str = "py/tests/spark";
 const KNOWN_BUGS: &str = "py/tests/test_known_bugs.py";
 
-/// Builds and walks it.
+/// Builds an optimised wheel, and walks it with all tests.
 pub fn run() -> Result<Outcome, Failure> {
-    let python = match installed()? {
-        Ok(python) => python,
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
-    };
-    pip(&python, &["-r", "py/tests/requirements.txt"])?;
+    if !is_installed() {
+        return Ok(Outcome::Skipped(MISSING.into()));
+    }
+    walk(&install("checked", "python-checked")?, Profile::Checked, &[])
+}
+
+/// Walks the wheel of [`installed`], without the tests that are marked `slow`.
+pub fn run_quickly() -> Result<Outcome, Failure> {
+    match installed()? {
+        Ok(python) => walk(&python, Profile::Dev, &["-m", "not slow"]),
+        Err(missing) => Ok(Outcome::Skipped(missing)),
+    }
+}
+
+/// `selection` has arguments of pytest, and `profile` is that of the servers that tests start.
+fn walk(python: &Path, profile: Profile, selection: &[&str]) -> Result<Outcome, Failure> {
+    pip(python, &["-r", "py/tests/requirements.txt"])?;
     // Exported failures are repeated on it.
     crate::clients::python_with(&[POSTGRES])?;
     let run = |arguments: &[&str]| program(&python.to_string_lossy()).args(arguments);
@@ -34,7 +46,8 @@ pub fn run() -> Result<Outcome, Failure> {
                 .map(|path| format!("--ignore={path}")),
         )
         .args(["py/tests"])
-        .env("ORRERY", crate::clients::orrery(Profile::Dev)?)
+        .args(selection)
+        .env("ORRERY", crate::clients::orrery(profile)?)
         .env("PYTHONPATH", crate::clients::TESTS)
         .run()?;
     served::with_database(|file| run(&["py/tests/joined.py", file]).run())?;

@@ -26,6 +26,11 @@ impl Suite {
         self.pytest(profile)?.run()
     }
 
+    /// Runs the tests that are not marked `slow`, on the build of the CI tier.
+    pub fn run_quickly(&self) -> Result<Outcome, Failure> {
+        self.pytest(Profile::Dev)?.args(["-m", "not slow"]).run()
+    }
+
     /// Runs the tests whose names match an expression of `pytest -k`. It fails if none does.
     pub fn run_matching(&self, profile: Profile, expression: &str) -> Result<Outcome, Failure> {
         self.pytest(profile)?.args(["-k", expression]).run()

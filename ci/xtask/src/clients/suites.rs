@@ -18,7 +18,7 @@ pub const DRIVERS: Suite = Suite {
     selection: &["-m", "not own_suite and not slow"],
 };
 
-/// The tests of the same files that load much data, or wait through many elections.
+/// The tests of the same files that take more than a few seconds.
 pub const SLOW_DRIVERS: Suite = Suite { tools: DRIVERS.tools, selection: &["-m", "not own_suite and slow"] };
 
 /// Files that DuckDB, pyarrow and openpyxl write and read.

@@ -24,26 +24,23 @@ pub const STEPS: &[Step] = &[
         })
     }),
     Step::new("tpch", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_hundredth"])),
-    Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
     Step::new("instructions", instructions),
-    Step::new("c", bindings::c::run),
+    Step::new("c", bindings::c::run_quickly),
     Step::new("files", || suites::FILES.run(Dev)),
     Step::new("slt-on-postgres", slt_on_postgres),
     Step::new("sdks", || suites::SDKS.run(Dev)),
     Step::new("dashboards", || suites::CONSOLE.run_matching(Dev, "test_monitoring")),
     Step::new("deploy", || suites::OPERATIONS.run_matching(Dev, "compose or every_option")),
-    Step::new("wasm", wasm::run_quickly),
-    Step::new("wasm-traces", wasm::traces::run),
-    Step::new("python", bindings::python::run),
-    Step::new("examples", bindings::python::examples),
-    Step::new("javascript", bindings::javascript::run_quickly),
-    Step::new("gpu", gpu),
+    Step::new("python", bindings::python::run_quickly),
+    Step::new("gpu", || with_gpu(&["-p", "orrery-gpu"])),
     Step::new("more-tests", suite::run_slt_sample),
-    Step::new("redis", || suites::REDIS.run(Dev)),
-    Step::new("mysql-flight", || suites::MYSQL_FLIGHT.run(Dev)),
-    Step::new("http-protocols", || suites::HTTP_PROTOCOLS.run(Dev)),
+    Step::new("redis", || suites::REDIS.run_quickly()),
+    Step::new("mysql-flight", || suites::MYSQL_FLIGHT.run_quickly()),
+    Step::new("http-protocols", || suites::HTTP_PROTOCOLS.run_quickly()),
+    Step::new("wasm-traces", wasm::traces::run),
+    Step::new("javascript", bindings::javascript::run_quickly),
     Step::new("slt-on-shards", || {
-        suites::SHARDS.run_matching(Dev, "test_slt and (constraints/ or row_security)")
+        suites::SHARDS.run_matching(Dev, "test_slt and (constraints/foreign or row_security)")
     }),
     Step::new("clients", || suites::DRIVERS.run(Dev)),
     Step::new("manual", || suites::MANUAL.run(Dev)),
@@ -53,8 +50,10 @@ pub const STEPS: &[Step] = &[
 
 /// These never need cargo's lock on the target folder: they run what is built already, or build in a folder of their own.
 pub const BACKGROUND_STEPS: &[Step] = &[
+    // It comes first, because steps of the other lane wait for its modules.
+    Step::new("wasm", wasm::run_quickly),
     Step::new("more-seeds", simulate),
-    Step::new("fuzz", || Dev.program("orrery-fuzz")?.args(["--iterations", "100"]).run()),
+    Step::new("fuzz", || Dev.program("orrery-fuzz")?.args(["--iterations", "50"]).run()),
     Step::new("limits", || Dev.program("orrery-limits")?.args(["--quick"]).run()),
     Step::new("turmoil", turmoil),
     Step::new("sqlite-corpus", sqlite_corpus),
@@ -92,8 +91,8 @@ fn slt_on_postgres() -> Result<Outcome, Failure> {
     verify()?.args(files.lines()).env("POSTGRES_BIN", programs).run()
 }
 
-/// The shader against the CPU, then SQL with and without it. Debian's lavapipe stands in for a device.
-fn gpu() -> Result<Outcome, Failure> {
+/// Runs the unit tests of these packages with a GPU. Debian's lavapipe stands in for a device.
+pub fn with_gpu(packages: &[&str]) -> Result<Outcome, Failure> {
     let drivers = std::fs::read_dir("/usr/share/vulkan/icd.d");
     let has_driver = cfg!(target_os = "macos") || drivers.is_ok_and(|mut files| files.next().is_some());
     if !has_driver
@@ -101,31 +100,30 @@ fn gpu() -> Result<Outcome, Failure> {
     {
         return Ok(skipped);
     }
-    cargo(&["test", "--locked", "--lib", "-p", "orrery-gpu", "-p", "orrerydb", "--features", "orrerydb/full"])
-        .run()
+    cargo(&["test", "--locked", "--lib"]).args(packages).run()
 }
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 12] = [
-        (&["--workload", "forecasts"], 1, 2),
-        (&["--workload", "tuning"], 1, 2),
-        (&["--workload", "bookings"], 1, 3),
-        (&["--workload", "vectors"], 1, 2),
-        (&["--workload", "columns"], 1, 3),
-        (&["--workload", "changes"], 1, 5),
-        (&["--workload", "erasure"], 1, 3),
-        (&["--workload", "raft"], 100, 200),
-        (&["--workload", "cluster"], 5, 15),
-        (&["--workload", "shards"], 3, 8),
-        (&["--workload", "everything"], 1, 6),
-        (&[], 20, 30),
+    let workloads: [(&[&str], &str); 12] = [
+        (&["--workload", "forecasts"], "1"),
+        (&["--workload", "tuning"], "1"),
+        (&["--workload", "bookings"], "1"),
+        (&["--workload", "vectors"], "1"),
+        (&["--workload", "columns"], "1"),
+        (&["--workload", "changes"], "2"),
+        (&["--workload", "erasure"], "1"),
+        (&["--workload", "raft"], "100"),
+        (&["--workload", "cluster"], "5"),
+        (&["--workload", "shards"], "4"),
+        (&["--workload", "everything"], "2"),
+        (&[], "20"),
     ];
-    for (workload, twice_count, count) in workloads {
-        let sim = || Ok::<_, Failure>(Dev.program("orrery-sim")?.args(["--jobs", "1"]).args(workload));
-        let (twice, once) = (twice_count.to_string(), (count - twice_count).to_string());
-        sim()?.args(["--twice", "--seeds", &twice]).run()?;
-        sim()?.args(["--from", &twice, "--seeds", &once]).run()?;
+    for (workload, seed_count) in workloads {
+        Dev.program("orrery-sim")?
+            .args(["--jobs", "1", "--twice", "--seeds", seed_count])
+            .args(workload)
+            .run()?;
     }
     Ok(Outcome::Passed)
 }

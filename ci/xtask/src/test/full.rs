@@ -2,7 +2,7 @@
 //!
 //! Most run programs of the profile `checked`, which is optimised and keeps assertions, overflow checks and injected bugs.
 
-use super::ci::{chaos, chaos_in_namespaces};
+use super::ci::{chaos, chaos_in_namespaces, with_gpu};
 use super::coverage;
 use super::suite::{self, Need, given, ignored};
 use crate::clients::{self, suites};
@@ -14,6 +14,12 @@ use crate::{bindings, operator, released, tools};
 pub const SLICES: &[Step] = &[
     Step::new("slow-tests", suite::run_slow),
     Step::new("slow-clients", || suites::SLOW_DRIVERS.run(Checked)),
+    Step::new("slow-protocols", protocols),
+    Step::new("slow-python", bindings::python::run),
+    Step::new("examples", bindings::python::examples),
+    Step::new("valgrind", bindings::c::run),
+    Step::new("gpu-sql", || with_gpu(&["-p", "orrerydb", "--features", "full"])),
+    Step::new("estimates", || ignored(&[Need::Shared("data/stats")], &["real_data_are"])),
     Step::new("sim-1", || simulate("", 0, 5000, "probes")),
     Step::new("sim-2", || simulate("", 5000, 5000, "probes")),
     Step::new("sim-3", || simulate("", 10_000, 5000, "probes")),
@@ -86,6 +92,13 @@ fn simulate(workload: &str, from: u64, count: u64, probes: &str) -> Result<Outco
     }
     let seeds = ["--from".into(), from.to_string(), "--seeds".into(), count.to_string()];
     sim.args(seeds).args(["--probes", &format!("tests/seeds/{probes}.txt")]).run()
+}
+
+/// All tests of the protocols other than PostgreSQL's.
+fn protocols() -> Result<Outcome, Failure> {
+    suites::REDIS.run(Checked)?;
+    suites::MYSQL_FLIGHT.run(Checked)?;
+    suites::HTTP_PROTOCOLS.run(Checked)
 }
 
 /// Generated statements and definitions beside PostgreSQL 15, and the .slt files of vectors on pgvector.

@@ -13,9 +13,9 @@ const SLT_GROUPS: &[&str] =
     &["suspend", "shuffle", "shorten", "by_row", "by_batch", "by_column", "uninlined", "reopened"];
 
 /// The folders of `tests/slt` that the CI tier runs in all of those ways.
-const SLT_CI_TOPICS: &[&str] = &["aggregates", "constraints", "dml", "joins", "routines", "transactions"];
+const SLT_CI_TOPICS: &[&str] = &["aggregates", "joins", "transactions"];
 
-/// Parts of the names of tests that repeat at length what quicker tests do.
+/// Parts of the names of the longest tests, whose subjects quicker tests have too.
 const SLOW_TESTS: &[&str] = &[
     "kept_seed::",
     "queries_as_views::",
@@ -26,6 +26,16 @@ const SLOW_TESTS: &[&str] = &[
     "a_full_disk_can_be_emptied",
     "a_seed_works_crashes",
     "answers_are_those_without_tuning",
+    "generated_queries_answer_the_same",
+    "ten_times_the_budgets",
+    "a_value_longer_than_the_memory",
+    "a_seed_is_one_run",
+    "tables_of_all_kinds_bear_any_changes",
+    "patterns_match_the_paths_of_random_graphs",
+    "ten_megabytes_of_statement",
+    "a_statement_that_must_run_once_has_no_rivals",
+    "leaves_of_loads_are_taken_as_they_are",
+    "a_month_of_flights_goes_and_comes_back",
 ];
 
 /// The targets of the one build. Examples are only linted.

@@ -47,7 +47,7 @@ def test_points_merge(post, connection):
     assert connection.execute("SELECT t, a, b, u FROM m ORDER BY a").fetchall() == [(None, 2, 1, 2**64 - 1), ("x", 3, None, None)]
 
 
-@pytest.mark.parametrize("width", [64, 65, 1000])
+@pytest.mark.parametrize("width", [64, 65, pytest.param(1000, marks=pytest.mark.slow)])
 def test_wide_points(post, connection, width):
     wide = f'm s="é\\"",ok=t,x={0.1 + 0.2},' + ",".join(f"f{n}=1i" for n in range(width - 6))
     assert post(f"{wide} 1001" + "".join(f"\nm f1=1i {n}" for n in range(150))).text == ""

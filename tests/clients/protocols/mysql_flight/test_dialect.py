@@ -104,7 +104,7 @@ def is_same(ours, theirs):
     return ours == theirs and isinstance(ours, float) == isinstance(theirs, float)
 
 
-@pytest.mark.parametrize("count", [2000, pytest.param(10_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [500, pytest.param(10_000, marks=pytest.mark.slow)])
 def test_generated_statements_give_mariadbs_answer_or_an_error(db, mariadb, count):
     rng, differences, refused, valid_count = random.Random(int(os.environ.get("SEED", count))), [], [], 0
     for side in (db, mariadb):

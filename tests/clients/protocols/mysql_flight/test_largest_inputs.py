@@ -61,6 +61,7 @@ def post(site, path, body, headers=()):
         return response.status, response.read(300)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", HTTP_BODIES)
 def test_http(site, kind):
     path, *parts = HTTP_BODIES[kind]

@@ -48,7 +48,7 @@ def command(rng, forms):
     return [rng.choice(WORDS.get(it, [it])) for it in words]
 
 
-@pytest.mark.parametrize("protocol", "23")
+@pytest.mark.parametrize("protocol", [pytest.param("2", marks=pytest.mark.slow), "3"])
 def test_replies_equal_valkeys(served, tmp_path, protocol):
     differences = []
     with valkey(tmp_path) as peer:
