@@ -36,6 +36,17 @@ const SLOW_TESTS: &[&str] = &[
     "a_statement_that_must_run_once_has_no_rivals",
     "leaves_of_loads_are_taken_as_they_are",
     "a_month_of_flights_goes_and_comes_back",
+    "nested_loops_agree_with_a_naive_join",
+    "simulations_are_replayed_from_their_seed",
+    "every_way_of_writing_keeps_every_kind",
+    "long_chains_are_not_deep",
+    "scans_pass_over_gaps_and_over_nothing_else",
+    "tables_that_threads_fill_give_what_one_does",
+    "generated_searches_give_the_rows_of_a_table_scan",
+    "hashed_windows_give_what_sorted_ones_do",
+    "the_network_takes_part_only_while",
+    "an_export_makes_the_same_database",
+    "a_transaction_larger_than_memory",
 ];
 
 /// The targets of the one build. Examples are only linted.
