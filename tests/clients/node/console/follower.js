@@ -2,6 +2,7 @@
 
 import { test } from "node:test";
 import { labelled, sees, visit } from "./driver.js";
+import "./fixture.js";
 
 test("a follower's database is in order", async () => {
   await visit("Cluster");
