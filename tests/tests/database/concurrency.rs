@@ -588,6 +588,28 @@ fn many_sessions_take_each_value_of_a_sequence_once() {
 }
 
 #[test]
+fn a_statement_that_starts_again_keeps_its_values_of_sequences() {
+    // The two sequences run out of reserved values at different rows, so an INSERT starts again after it has taken a value.
+    let db = database(
+        "create sequence s; create table t (n bigint primary key, id serial unique);
+         select nextval('s') from generate_series(1, 16)",
+    );
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                let mut connection = db.connect();
+                for _ in 0..500 {
+                    connection.run("insert into t (n) values (nextval('s'))").unwrap();
+                }
+            });
+        }
+    });
+    let mut reader = db.connect();
+    assert_eq!(number(&mut reader, "select max(n) from t"), 2016);
+    assert_eq!(number(&mut reader, "select max(id) from t"), 2000);
+}
+
+#[test]
 fn merge_looks_at_the_newest_version() {
     let db = database(
         "create table t (id integer primary key, n integer not null);

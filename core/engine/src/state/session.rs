@@ -132,6 +132,7 @@ pub(crate) struct SessionState {
     pub(crate) view: Arc<CatalogView>,
     /// The values of `currval` and `lastval`.
     pub(crate) sequences: Arc<SessionSequences>,
+    pub(crate) held_values: Arc<super::sequences::HeldValues>,
     /// The advisory locks it holds.
     pub(crate) advisory: Advisory,
     /// The generator of `random()`.

@@ -39,6 +39,7 @@ pub(crate) struct StatementEnvironment {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) session_id: u64,
     pub(crate) session: Arc<SessionSequences>,
+    pub(crate) held_values: Arc<sequences::HeldValues>,
     pub(crate) activity: Arc<SessionActivity>,
     pub(crate) advisory: Advisory,
     pub(crate) channels: Arc<Channels>,
@@ -93,6 +94,9 @@ impl SequenceSource for StatementEnvironment {
             let of_chunk = self.calls.chunk_sequence(sequence);
             let sequence = of_chunk.as_ref().map_or_else(|| self.sequence(sequence), Ok)?;
             self.check_writable(sequence, "nextval")?;
+            if let Some(held) = self.held_values.take(&self.db.sequences, sequence, count) {
+                return Ok(vec![held]);
+            }
             let is_load = sequence.name.is_none() && count >= LOAD_ROW_COUNT_MIN;
             let widened = is_load.then(|| Sequence { cache: LOAD_ROW_ID_CACHE, ..sequence.clone() });
             let sequence = widened.as_ref().unwrap_or(sequence);
@@ -372,6 +376,7 @@ impl super::run::Running<'_> {
             db: self.session.db.clone(),
             catalog: catalog.clone(),
             session: self.state.sequences.clone(),
+            held_values: self.state.held_values.clone(),
             session_id: self.session.id,
             activity: self.state.activity.clone(),
             advisory: self.state.advisory.clone(),

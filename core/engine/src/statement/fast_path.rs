@@ -185,6 +185,9 @@ pub(crate) fn attempt(
     let load_count = std::mem::take(&mut state.plans.load_count);
     match outcome {
         RowOutcome::Done(row_count) => {
+            if load_count > 0 {
+                state.held_values.end_statement();
+            }
             state.plans.unflushed_calls += 1;
             // An embedded session reads the clock only for the calls that it times.
             let mut now = state.plans.begun;
@@ -238,7 +241,18 @@ fn run(
     take: TakeRows<'_>,
 ) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
     state.view(db);
-    let SessionState { settings, view, plans, explicit, activity, random, sequences, features, .. } = state;
+    let SessionState {
+        settings,
+        view,
+        plans,
+        explicit,
+        activity,
+        random,
+        sequences,
+        held_values,
+        features,
+        ..
+    } = state;
     let index = plans.find(db, prepared, settings, view)?;
     let entry = Some(&mut *plans.entries[index].1).filter(|entry| !entry.planned.is_template())?;
     let params = fitting(entry.planned.statement()?.param_types(), given, &mut plans.params)?;
@@ -292,7 +306,7 @@ fn run(
         statement_start: if plan.has_triggers() && explicit.is_some() { clock.now() } else { start },
         format: &settings.format,
         random,
-        sequences: &Reserved(db, &entry.catalog),
+        sequences: &Reserved { all: &db.sequences, catalog: &entry.catalog, held: held_values },
         session_sequences: sequences,
         deferred: explicit.as_ref().map(|it| &*it.deferred),
         is_replica: settings.is_replica,

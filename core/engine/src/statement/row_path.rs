@@ -43,7 +43,7 @@ impl Running<'_> {
             statement_start,
             format: &state.settings.format,
             random: &state.random,
-            sequences: &Reserved(db, &ready.catalog),
+            sequences: &Reserved { all: &db.sequences, catalog: &ready.catalog, held: &state.held_values },
             session_sequences: &state.sequences,
             deferred: state.explicit.as_ref().map(|it| &*it.deferred),
             is_replica: state.settings.is_replica,

@@ -94,6 +94,7 @@ pub(crate) async fn statement(
     }
     admitted.finished(state.explicit.is_some(), &mut outcome).await;
     session.db.empty_temp_trash(cx);
+    state.held_values.end_statement();
     state.run = None;
     let block = state.explicit.as_ref().map(|explicit| explicit.failed);
     state.activity.end(block, &state.settings.application_name);

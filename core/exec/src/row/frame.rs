@@ -46,7 +46,7 @@ pub struct RowContext<'a> {
 pub trait RowSequences: Sync {
     /// `None` if no value is left, or if the next one does not follow `previous`.
     fn take(&self, sequence: u32, previous: Option<i64>) -> Option<i64>;
-    /// Undoes [`RowSequences::take`], unless another session has taken a value since.
+    /// Undoes [`RowSequences::take`]. If another session has taken a value since, the statement's next attempt gets this one.
     fn give_back(&self, sequence: u32, value: i64);
 }
 

@@ -13,8 +13,10 @@
 //! MySQL's drivers compute the ids of an INSERT from the first.
 
 mod from_leader;
+mod held;
 
 pub(crate) use from_leader::{reserve_at_leader, reserve_for_follower};
+pub(crate) use held::{HeldValues, Reserved};
 
 use crate::state::database::DatabaseState;
 use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction, Wait};
@@ -24,7 +26,7 @@ use orrery_expr::functions::SequenceRange;
 use orrery_sql::ddl::SEQUENCE_VALUES;
 use orrery_store::sharded::{SETVAL_KEY, SHARD_MAP};
 use orrery_store::{Txn, TxnOptions};
-use orrery_types::catalog::{Catalog, Sequence};
+use orrery_types::catalog::Sequence;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -103,6 +105,25 @@ impl Sequences {
         let mut state = lock(&self.0);
         let block = state.block_mut(sequence.value_id).filter(|block| block.left > 0 && suits(block))?;
         Some(block.take(sequence, count))
+    }
+
+    /// Undoes the taking of a value. Returns false if a later one has been taken since.
+    fn give_back(&self, sequence: &Sequence, value: i64) -> bool {
+        let mut state = lock(&self.0);
+        let Some(block) = state.block_mut(sequence.value_id) else { return false };
+        let is_latest = block.last == Some(value) && block.next == value.wrapping_add(sequence.increment);
+        if is_latest {
+            block.next = value;
+            block.left += 1;
+            block.last = value.checked_sub(sequence.increment);
+        }
+        is_latest
+    }
+
+    /// A number that grows whenever the reserved values of a sequence are discarded.
+    fn epoch(&self, value_id: u32) -> u64 {
+        let state = lock(&self.0);
+        state.setval_counts.get(&value_id).copied().unwrap_or(0) + state.discard_count
     }
 
     fn setval_count(&self, value_id: u32) -> u64 {
@@ -364,25 +385,4 @@ pub(crate) async fn latest_position(
     let position = read_position(&txn, cx, sequence.value_id).await?;
     txn.rollback();
     Ok(position.unwrap_or(sequence.position))
-}
-
-/// The reserved values of a catalog's sequences.
-pub(crate) struct Reserved<'a>(pub(crate) &'a DatabaseState, pub(crate) &'a Catalog);
-
-impl orrery_exec::row::RowSequences for Reserved<'_> {
-    fn take(&self, sequence: u32, previous: Option<i64>) -> Option<i64> {
-        let follows = |block: &Block| previous.is_none() || block.last == previous;
-        self.0.sequences.take(self.1.sequences.get(&sequence)?, 1, follows).map(|run| run.0)
-    }
-
-    fn give_back(&self, sequence: u32, value: i64) {
-        let Some(sequence) = self.1.sequences.get(&sequence) else { return };
-        if let Some(block) = lock(&self.0.sequences.0).block_mut(sequence.value_id)
-            && block.last == Some(value)
-            && block.next == value.wrapping_add(sequence.increment)
-        {
-            (block.next, block.left, block.last) =
-                (value, block.left + 1, value.checked_sub(sequence.increment));
-        }
-    }
 }
