@@ -610,6 +610,33 @@ fn a_statement_that_starts_again_keeps_its_values_of_sequences() {
 }
 
 #[test]
+fn versions_that_updates_draw_from_a_sequence_only_grow() {
+    let db = database(
+        "create sequence s; create table t (id integer primary key, version bigint, previous bigint, steps_back integer);
+         insert into t select id, 0, 0, 0 from generate_series(1, 5) id",
+    );
+    // The version is evaluated after the row is locked. An UPDATE that finds its second row locked starts again.
+    let update = |id| {
+        format!(
+            "update t set version = nextval('s'), previous = version, steps_back = steps_back + (previous > version)::integer
+             where id between {id} and {id} + 1"
+        )
+    };
+    std::thread::scope(|scope| {
+        for id in 1..=4 {
+            let (db, update) = (&db, update(id));
+            scope.spawn(move || {
+                let mut connection = db.connect();
+                for _ in 0..300 {
+                    connection.run(&update).unwrap();
+                }
+            });
+        }
+    });
+    assert_eq!(number(&mut db.connect(), "select sum(steps_back) from t"), 0);
+}
+
+#[test]
 fn merge_looks_at_the_newest_version() {
     let db = database(
         "create table t (id integer primary key, n integer not null);

@@ -346,7 +346,6 @@ impl Session {
         }
         if let Some(image) = changes.sequences {
             state.sequences.apply_image(image.clone());
-            state.held_values.end_statement();
             known.sequences = image;
         }
         known.statements = state.prepared.clone();

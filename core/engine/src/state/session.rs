@@ -132,6 +132,7 @@ pub(crate) struct SessionState {
     pub(crate) view: Arc<CatalogView>,
     /// The values of `currval` and `lastval`.
     pub(crate) sequences: Arc<SessionSequences>,
+    /// The sequence values that wait for the next attempt of its statement.
     pub(crate) held_values: Arc<super::sequences::HeldValues>,
     /// The advisory locks it holds.
     pub(crate) advisory: Advisory,
@@ -368,6 +369,7 @@ impl Drop for StateGuard {
         }
         self.definer = None;
         self.is_restricted = false;
+        self.held_values.detach();
         if self.has_statement_block() {
             self.roll_back_block();
         }

@@ -94,8 +94,9 @@ impl SequenceSource for StatementEnvironment {
             let of_chunk = self.calls.chunk_sequence(sequence);
             let sequence = of_chunk.as_ref().map_or_else(|| self.sequence(sequence), Ok)?;
             self.check_writable(sequence, "nextval")?;
-            if let Some(held) = self.held_values.take(&self.db.sequences, sequence, count) {
-                return Ok(vec![held]);
+            // Several values must be consecutive, so a request for them discards the held one.
+            if let (Some(held), 1) = (self.held_values.take(&self.db.sequences, sequence), count) {
+                return Ok(vec![(held, 1)]);
             }
             let is_load = sequence.name.is_none() && count >= LOAD_ROW_COUNT_MIN;
             let widened = is_load.then(|| Sequence { cache: LOAD_ROW_ID_CACHE, ..sequence.clone() });

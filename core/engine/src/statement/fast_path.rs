@@ -185,9 +185,6 @@ pub(crate) fn attempt(
     let load_count = std::mem::take(&mut state.plans.load_count);
     match outcome {
         RowOutcome::Done(row_count) => {
-            if load_count > 0 {
-                state.held_values.end_statement();
-            }
             state.plans.unflushed_calls += 1;
             // An embedded session reads the clock only for the calls that it times.
             let mut now = state.plans.begun;

@@ -94,7 +94,6 @@ pub(crate) async fn statement(
     }
     admitted.finished(state.explicit.is_some(), &mut outcome).await;
     session.db.empty_temp_trash(cx);
-    state.held_values.end_statement();
     state.run = None;
     let block = state.explicit.as_ref().map(|explicit| explicit.failed);
     state.activity.end(block, &state.settings.application_name);
@@ -607,10 +606,14 @@ impl Running<'_> {
         // Only the batch executor counts the rows of each operator.
         let metrics = self.state.run.as_ref().and_then(|run| run.watch.get()?.counters_of(&ready.bound));
         let is_counted = metrics.is_some() && self.state.settings.executor != ExecutorChoice::Row;
-        if !is_counted && let Some((row_count, rows)) = self.run_by_rows(statement, ready, params).await? {
+        let by_rows = if is_counted { Ok(None) } else { self.run_by_rows(statement, ready, params).await };
+        if let Some((row_count, rows)) = by_rows.inspect_err(|_| self.state.held_values.detach())? {
             return self.finished_by_rows(statement, row_count, rows).await;
         }
-        let context = ExecContext { metrics, ..self.context(&ready.catalog, types, params)? };
+        let context = self.context(&ready.catalog, types, params);
+        // From here on only this context has the held values, so no other statement of a routine gets them.
+        self.state.held_values.detach();
+        let context = ExecContext { metrics, ..context? };
         if let Statement::Query(plan) = statement {
             let fields = plan.root.fields.clone();
             if plan.locks_rows() || plan.has_effects || self.scope.calls.frame.is_some() {

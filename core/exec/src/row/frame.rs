@@ -46,8 +46,18 @@ pub struct RowContext<'a> {
 pub trait RowSequences: Sync {
     /// `None` if no value is left, or if the next one does not follow `previous`.
     fn take(&self, sequence: u32, previous: Option<i64>) -> Option<i64>;
-    /// Undoes [`RowSequences::take`]. If another session has taken a value since, the statement's next attempt gets this one.
-    fn give_back(&self, sequence: u32, value: i64);
+    /// Undoes [`RowSequences::take`], unless another session has taken a value since.
+    fn give_back(&self, sequence: u32, value: i64, otherwise: UnreturnedValue);
+}
+
+/// What becomes of a value that cannot be given back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnreturnedValue {
+    /// The statement's next attempt gets it. That is only right for the first row of an INSERT that reads no table.
+    Hold,
+    /// It leaves a gap. The next attempt may see or lock rows that others have written meanwhile, and its values must
+    /// come after theirs.
+    Skip,
 }
 
 /// The buffers that a session's runs reuse.
@@ -76,6 +86,7 @@ struct Drawn {
     sequence: u32,
     value: i64,
     is_row_id: bool,
+    unreturned: UnreturnedValue,
 }
 
 impl RowScratch {
@@ -156,6 +167,8 @@ pub(super) struct Frame<'a> {
     pub(super) budget: Budget,
     /// In a step of a recursion: the rows that the last round gave.
     pub(super) working: &'a [Batch],
+    /// It applies to the values that are drawn from now on.
+    pub(super) unreturned: UnreturnedValue,
 }
 
 impl<'a> Frame<'a> {
@@ -172,7 +185,7 @@ impl<'a> Frame<'a> {
         scratch.registers.resize(register_count, Cell::Unset);
         scratch.scanned_rows = 0;
         scratch.assumed.clear();
-        Frame { context, scratch, budget, working: &[] }
+        Frame { context, scratch, budget, working: &[], unreturned: UnreturnedValue::Skip }
     }
 
     #[inline]
@@ -313,7 +326,7 @@ impl<'a> Frame<'a> {
         let previous = self.scratch.drawn.iter().rfind(|it| it.sequence == sequence).filter(|_| !is_row_id);
         let value =
             self.context.sequences.take(sequence, previous.map(|it| it.value)).ok_or(Stop::Fallback)?;
-        self.scratch.drawn.push(Drawn { sequence, value, is_row_id });
+        self.scratch.drawn.push(Drawn { sequence, value, is_row_id, unreturned: self.unreturned });
         Ok(value)
     }
 
@@ -338,7 +351,9 @@ impl<'a> Frame<'a> {
             Some(start) => txn.rollback_to(start),
             None => {}
         }
-        self.scratch.drawn.drain(..).rev().for_each(|it| sequences.give_back(it.sequence, it.value));
+        for drawn in self.scratch.drawn.drain(..).rev() {
+            sequences.give_back(drawn.sequence, drawn.value, drawn.unreturned);
+        }
         self.scratch.deferred.clear();
         self.scratch.entries.clear();
         self.release_memory();

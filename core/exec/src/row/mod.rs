@@ -31,7 +31,7 @@ use orrery_plan::{Field, Statement};
 
 use crate::Batch;
 use frame::{Budget, Frame, Slot, Step, Stop};
-pub use frame::{RowContext, RowScratch, RowSequences};
+pub use frame::{RowContext, RowScratch, RowSequences, UnreturnedValue};
 use operator::RowOp;
 pub use result::{OwnedRows, ResultRow, RowSet};
 pub(crate) use subplan::Subplan;
@@ -62,6 +62,8 @@ pub struct RowPlan {
     calls_functions: bool,
     has_triggers: bool,
     is_point: bool,
+    /// It applies to the values that are drawn before a row is written.
+    unreturned: UnreturnedValue,
     skipped_runs: AtomicU32,
 }
 
@@ -144,7 +146,11 @@ impl RowPlan {
             return RowOutcome::Fallback;
         }
         let start = self.takes_locks.then(|| context.txn.savepoint());
-        let mut frame = Frame { working, ..Frame::new(context, scratch, self.register_count, self.budget) };
+        let mut frame = Frame {
+            working,
+            unreturned: self.unreturned,
+            ..Frame::new(context, scratch, self.register_count, self.budget)
+        };
         match self.produce(&mut frame, take) {
             Ok(row_count) => {
                 frame.finish();

@@ -11,7 +11,9 @@ use orrery_base::{BoxFuture, Cx, Result, probe};
 use orrery_plan::PlanNode;
 use orrery_types::datum::Datum;
 
-use super::{RowContext, RowOutcome, RowPlan, RowScratch, RowSequences, SKIPPED_RUN_COUNT, compile};
+use super::{
+    RowContext, RowOutcome, RowPlan, RowScratch, RowSequences, SKIPPED_RUN_COUNT, UnreturnedValue, compile,
+};
 use crate::Batch;
 use crate::query::{BoxOperator, Operator, Shared};
 
@@ -149,7 +151,7 @@ impl RowSequences for NoSequences {
         None
     }
 
-    fn give_back(&self, _: u32, _: i64) {
+    fn give_back(&self, _: u32, _: i64, _: UnreturnedValue) {
         unreachable!("no value was taken")
     }
 }

@@ -11,7 +11,7 @@ use orrery_types::encode;
 use super::cell::{Cell, Span};
 use super::expr::{Assignment, RowExpr};
 use super::foreign::ForeignKeys;
-use super::frame::{Frame, RowScratch, Sink, Slot, Step, Stop, require};
+use super::frame::{Frame, RowScratch, Sink, Slot, Step, Stop, UnreturnedValue, require};
 use super::operator::RowOp;
 use super::table::{RowCodec, entry_key};
 use super::triggers::BeforeTriggers;
@@ -159,6 +159,7 @@ impl Write {
     ) -> Step<bool> {
         let (table, row) = (&self.codec.table, change.new.as_deref().unwrap_or_default());
         self.prepare(change, frame)?;
+        frame.unreturned = UnreturnedValue::Skip;
         self.codec.primary_key(row, frame)?;
         if table.primary_key.is_empty() {
             let id = frame.next_value(table.row_id_sequence.ok_or(Stop::Fallback)?, true)?;

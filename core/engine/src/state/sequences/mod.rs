@@ -47,7 +47,23 @@ struct Blocks {
     requests: BTreeMap<u32, Arc<from_leader::Requests>>,
 }
 
+/// See [`Sequences::give_back`].
+enum Return {
+    Accepted,
+    /// Another session has taken a later value.
+    Overtaken {
+        epoch: u64,
+    },
+    /// The value's block is gone.
+    Discarded,
+}
+
 impl Blocks {
+    /// A number that grows whenever the reserved values of a sequence are discarded.
+    fn epoch(&self, value_id: u32) -> u64 {
+        self.setval_counts.get(&value_id).copied().unwrap_or(0) + self.discard_count
+    }
+
     /// A node has blocks of its own only while it leads.
     fn block_mut(&mut self, value_id: u32) -> Option<&mut Block> {
         self.from_leader.get_mut(&value_id).or(self.blocks.get_mut(&value_id))
@@ -107,23 +123,18 @@ impl Sequences {
         Some(block.take(sequence, count))
     }
 
-    /// Undoes the taking of a value. Returns false if a later one has been taken since.
-    fn give_back(&self, sequence: &Sequence, value: i64) -> bool {
+    /// Undoes the taking of a value.
+    fn give_back(&self, sequence: &Sequence, value: i64) -> Return {
         let mut state = lock(&self.0);
-        let Some(block) = state.block_mut(sequence.value_id) else { return false };
-        let is_latest = block.last == Some(value) && block.next == value.wrapping_add(sequence.increment);
-        if is_latest {
-            block.next = value;
-            block.left += 1;
-            block.last = value.checked_sub(sequence.increment);
+        let epoch = state.epoch(sequence.value_id);
+        let Some(block) = state.block_mut(sequence.value_id) else { return Return::Discarded };
+        if block.last != Some(value) || block.next != value.wrapping_add(sequence.increment) {
+            return Return::Overtaken { epoch };
         }
-        is_latest
-    }
-
-    /// A number that grows whenever the reserved values of a sequence are discarded.
-    fn epoch(&self, value_id: u32) -> u64 {
-        let state = lock(&self.0);
-        state.setval_counts.get(&value_id).copied().unwrap_or(0) + state.discard_count
+        block.next = value;
+        block.left += 1;
+        block.last = value.checked_sub(sequence.increment);
+        Return::Accepted
     }
 
     fn setval_count(&self, value_id: u32) -> u64 {

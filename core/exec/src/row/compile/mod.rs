@@ -9,7 +9,7 @@ use orrery_plan::{Field, Plan, PlanNode, Statement};
 use orrery_types::SqlType;
 
 use super::expr::{Assignment, Node, RowExpr};
-use super::frame::{Budget, Slot};
+use super::frame::{Budget, Slot, UnreturnedValue};
 use super::operator::RowOp;
 use super::{ExecutorChoice, RowPlan};
 
@@ -52,6 +52,7 @@ struct Compiler<'a> {
     expression_count: usize,
     depth: usize,
     calls_functions: bool,
+    has_scans: bool,
 }
 
 pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option<RowPlan> {
@@ -81,7 +82,9 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
         Some(returning) => (compiler.project(rows, &returning.exprs)?, Some(&returning.fields[..])),
         None => (rows, (!is_write).then_some(&plan.root.fields[..])),
     };
+    let only_inserts = matches!(statement, Statement::Insert(_)) && !compiler.has_scans;
     Some(RowPlan {
+        unreturned: if only_inserts { UnreturnedValue::Hold } else { UnreturnedValue::Skip },
         takes_locks: is_write || plan.locks_rows(),
         has_triggers: statement.relations().is_some_and(|it| !it.triggers.is_empty()),
         is_point,
@@ -125,6 +128,7 @@ impl<'a> Compiler<'a> {
             expression_count: 0,
             depth: 0,
             calls_functions: false,
+            has_scans: false,
         }
     }
 
@@ -150,6 +154,7 @@ impl<'a> Compiler<'a> {
             calls_functions: self.calls_functions,
             has_triggers: false,
             is_point: false,
+            unreturned: UnreturnedValue::Skip,
             skipped_runs: 0.into(),
         }
     }

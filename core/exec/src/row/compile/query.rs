@@ -58,6 +58,7 @@ impl Compiler<'_> {
                     let params = filter.iter().flat_map(crate::key_ranges::strict_params);
                     scan.strict_params = params.map(|param| self.expr(param, &[])).collect::<Option<_>>()?;
                 }
+                self.has_scans = true;
                 (RowOp::Scan(scan), slots)
             }
             Op::Filter { input, predicate } => {
@@ -251,6 +252,7 @@ impl Compiler<'_> {
                     columns,
                     first_only,
                 )?;
+                self.has_scans = true;
                 ((RowOp::Scan(scan), slots), None)
             }
             _ => return None,
