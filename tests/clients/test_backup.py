@@ -316,7 +316,8 @@ def test_seaweedfs(seaweed: Site) -> None:
     server.sql(CREATE, *[LARGE] * 8)
     until(lambda: "removed objects" in server.log.read_text())
     server.wait("verified")
-    assert "begins after that time" in seaweed.restored(COUNT, "--to", first)
+    # The objects that went first may be of an earlier generation than the one that has this time.
+    until(lambda: "begins after that time" in seaweed.restored(COUNT, "--to", first))
     until(lambda: not server.status()["alerts"])
     server.kill()
     assert seaweed.restored(COUNT) == "4000"
