@@ -238,18 +238,7 @@ fn run(
     take: TakeRows<'_>,
 ) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
     state.view(db);
-    let SessionState {
-        settings,
-        view,
-        plans,
-        explicit,
-        activity,
-        random,
-        sequences,
-        held_values,
-        features,
-        ..
-    } = state;
+    let SessionState { settings, view, plans, explicit, activity, random, sequences, features, .. } = state;
     let index = plans.find(db, prepared, settings, view)?;
     let entry = Some(&mut *plans.entries[index].1).filter(|entry| !entry.planned.is_template())?;
     let params = fitting(entry.planned.statement()?.param_types(), given, &mut plans.params)?;
@@ -303,7 +292,7 @@ fn run(
         statement_start: if plan.has_triggers() && explicit.is_some() { clock.now() } else { start },
         format: &settings.format,
         random,
-        sequences: &Reserved { all: &db.sequences, catalog: &entry.catalog, held: held_values },
+        sequences: &Reserved { all: &db.sequences, catalog: &entry.catalog, held: &state.held_values },
         session_sequences: sequences,
         deferred: explicit.as_ref().map(|it| &*it.deferred),
         is_replica: settings.is_replica,
