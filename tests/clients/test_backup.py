@@ -238,6 +238,24 @@ def test_another_node_continues_a_shared_archive(site: Site) -> None:
 
 
 @pytest.mark.own_suite
+@pytest.mark.parametrize("end", ["DROP DATABASE shop", "ALTER DATABASE shop RENAME TO store"])
+def test_a_follower_archives_a_database_up_to_its_end(site: Site, end: str) -> None:
+    site.archive = "archive"
+    with cluster_in(site.home, "--archive", "archive") as cluster:
+        cluster.found()
+        writer = until(lambda: next((node for node in NODES if "archive: writing" in cluster.log(node)), None))
+        cluster.command(1, "transfer", str(next(node for node in NODES if node != writer)))
+        cluster.value("CREATE DATABASE shop")
+        until(lambda: "shop: from" in site.orrery("restore", "archive", "--list"))
+        with psycopg.connect(cluster.address(), dbname="shop") as connection:
+            connection.execute(f"{CREATE}; {LARGE}")
+        before = cluster.value("SELECT now()::text")
+        cluster.value(end)
+        until(lambda: "then dropped or renamed" in site.orrery("restore", "archive", "--list"))
+        assert site.restored(COUNT, "--database", "shop", "--to", before, database="shop") == "500"
+
+
+@pytest.mark.own_suite
 def test_a_cluster_is_restored_as_a_server_and_as_a_cluster(site: Site) -> None:
     site.archive = "archive"
     owner = "SELECT rolname || rolconnlimit FROM pg_roles r JOIN pg_database ON datdba = r.oid WHERE datname = 'shop'"
