@@ -785,4 +785,65 @@ mod tests {
         connection.execute_datums(&other, &params[1..]).unwrap();
         assert_eq!(point(&connection, &other, &params[1..]), Some(0));
     }
+
+    /// An INSERT that has taken the id 4, and has stopped after another connection inserted the id 5.
+    struct OvertakenInsert {
+        own: crate::Connection,
+        other: crate::Connection,
+        insert: crate::Statement,
+        update: crate::Statement,
+    }
+
+    impl OvertakenInsert {
+        fn new() -> OvertakenInsert {
+            let db = Database::in_memory().unwrap();
+            let mut own = db.connect();
+            let mut other = db.connect();
+            own.run("create table t (id bigserial primary key, version bigint)").unwrap();
+            let insert = own.prepare("insert into t (version) values (0) returning id").unwrap();
+            let update = own.prepare("update t set version = nextval('t_id_seq') where id = 1").unwrap();
+            for _ in 1..=3 {
+                own.execute_datums(&insert, &[]).unwrap();
+            }
+            let mut is_overtaken = false;
+            // A result that is refused undoes the run.
+            let mut overtake = |_: &super::RowSet<'_>| {
+                is_overtaken = other.run("insert into t (version) values (1)").is_ok();
+                false
+            };
+            let session = own.session.embedded().unwrap();
+            let step = session.try_fast(&insert.0, &[], &|| 0, super::Admits::All, &mut overtake);
+            assert!(is_overtaken && matches!(step, super::FastStep::General));
+            OvertakenInsert { own, other, insert, update }
+        }
+
+        fn has_row(&mut self, condition: &str) -> bool {
+            let delete = self.other.prepare(&format!("delete from t where {condition}")).unwrap();
+            self.other.execute_datums(&delete, &[]).unwrap() == 1
+        }
+    }
+
+    #[test]
+    fn the_next_attempt_at_an_insert_gets_its_id() {
+        let mut overtaken = OvertakenInsert::new();
+        overtaken.own.execute_datums(&overtaken.insert, &[]).unwrap();
+        assert!(overtaken.has_row("id = 4"));
+    }
+
+    #[test]
+    fn no_lower_id_is_inserted_after_a_table_lock() {
+        for lock in ["lock table t in share mode", "lock table t nowait"] {
+            let mut overtaken = OvertakenInsert::new();
+            overtaken.other.run(&format!("begin; {lock}; commit")).unwrap();
+            overtaken.own.execute_datums(&overtaken.insert, &[]).unwrap();
+            assert!(overtaken.has_row("id = 6"), "{lock}");
+        }
+    }
+
+    #[test]
+    fn no_other_statement_gets_the_id_of_an_abandoned_insert() {
+        let mut overtaken = OvertakenInsert::new();
+        overtaken.own.execute_datums(&overtaken.update, &[]).unwrap();
+        assert!(overtaken.has_row("version = 6"));
+    }
 }

@@ -10,6 +10,7 @@ use crate::state::described::Described;
 use crate::state::identity::Login;
 use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
+use crate::state::prepared::Prepared;
 use crate::state::session_plans::SessionPlans;
 use crate::state::settings::Settings;
 use crate::state::statement_log::StatementRun;
@@ -22,7 +23,7 @@ use orrery_exec::MemoryQuota;
 use orrery_expr::functions::SessionSequences;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 /// The id of the engine's internal sessions. Users' sessions begin at 1.
 pub(crate) const INTERNAL_SESSION_ID: u64 = 0;
@@ -134,6 +135,8 @@ pub(crate) struct SessionState {
     pub(crate) sequences: Arc<SessionSequences>,
     /// The sequence values that wait for the next attempt of its statement.
     pub(crate) held_values: Arc<super::sequences::HeldValues>,
+    /// The statement whose last attempt on the fast path has stopped early, and may have left held values.
+    pub(crate) unfinished: Option<Weak<Prepared>>,
     /// The advisory locks it holds.
     pub(crate) advisory: Advisory,
     /// The generator of `random()`.
@@ -160,6 +163,18 @@ pub(crate) struct SessionState {
 }
 
 impl SessionState {
+    /// Begins an attempt at a statement, and returns whether it continues an unfinished one. A caller may abandon a
+    /// statement between two attempts, and no other statement may get its held values.
+    #[inline]
+    pub(crate) fn resume(&mut self, prepared: &Arc<Prepared>) -> bool {
+        let Some(unfinished) = self.unfinished.take() else { return false };
+        let is_same = std::ptr::eq(unfinished.as_ptr(), Arc::as_ptr(prepared));
+        if !is_same {
+            self.held_values.detach();
+        }
+        is_same
+    }
+
     /// The open block, or else a new one that no BEGIN has opened.
     pub(crate) fn implicit_block(&mut self, now: u64) -> &mut TransactionBlock {
         self.explicit.get_or_insert_with(|| {

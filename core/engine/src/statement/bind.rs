@@ -152,7 +152,7 @@ async fn bind_and_lock(
         }
         // A time-travel query reads immutable versions, so it needs no table locks, even if a table is
         // dropped meanwhile.
-        if !scope.is_time_travel && lock_tables(cx, &scope.txn, &bound).await? {
+        if !scope.is_time_travel && lock_tables(db, cx, &scope.txn, &bound).await? {
             // The previous lock holder may have changed the data or the schema, so take a new snapshot and
             // plan again.
             if scope.is_locking {
@@ -306,14 +306,21 @@ pub(crate) async fn catalog(db: &Arc<DatabaseState>, cx: &Cx, scope: &mut Scope)
 }
 
 /// Takes the statement's table locks. Returns whether it had to wait for one.
-async fn lock_tables(cx: &Cx, txn: &Arc<Txn>, bound: &Bound) -> Result<bool> {
+async fn lock_tables(db: &DatabaseState, cx: &Cx, txn: &Arc<Txn>, bound: &Bound) -> Result<bool> {
     let mut waited = false;
+    let granted = |mode: TableLock| {
+        // These modes conflict with that of an INSERT (SQN3).
+        if mode >= TableLock::Share {
+            db.sequences.expire_held_values();
+        }
+    };
     if let Bound::Control(Control::LockTable { tables, mode, nowait: true }) = bound {
         for table in tables {
             if !txn.try_lock_table(table.id, *mode)? {
                 let message = format!("could not obtain lock on relation \"{}\"", table.name);
                 return Err(Error::new(SqlState::LOCK_NOT_AVAILABLE, message));
             }
+            granted(*mode);
         }
         return Ok(false);
     }
@@ -322,6 +329,7 @@ async fn lock_tables(cx: &Cx, txn: &Arc<Txn>, bound: &Bound) -> Result<bool> {
             txn.lock_table(cx, table, mode, Wait::Block).await?;
             waited = true;
         }
+        granted(mode);
     }
     Ok(waited)
 }

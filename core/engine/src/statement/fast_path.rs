@@ -178,10 +178,14 @@ pub(crate) fn attempt(
     let Some(mut state) = session.slot.borrow().filter(|it| it.on_commit.is_empty()) else {
         return FastStep::General;
     };
-    let Some((outcome, own_txn)) = run(&session.db, &mut state, (prepared, params), clock, admits, take)
-    else {
-        return FastStep::General;
-    };
+    let is_resumed = state.resume(prepared);
+    let attempted = run(&session.db, &mut state, (prepared, params), clock, admits, take);
+    match attempted {
+        Some((RowOutcome::Done(_), _)) if is_resumed => state.held_values.detach(),
+        Some((RowOutcome::Done(_), _)) => {}
+        _ => state.unfinished = Some(Arc::downgrade(prepared)),
+    }
+    let Some((outcome, own_txn)) = attempted else { return FastStep::General };
     let load_count = std::mem::take(&mut state.plans.load_count);
     match outcome {
         RowOutcome::Done(row_count) => {

@@ -57,6 +57,7 @@ pub(crate) async fn statement(
     params: Params,
 ) -> Result<Execution> {
     let mut state = session.slot.take()?;
+    state.resume(prepared);
     if let Err(error) = refuse_open_rows(&state) {
         // The transaction is sound: this is a mistake of the caller's, not a failure of a statement.
         state.mark_succeeded();

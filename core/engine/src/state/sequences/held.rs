@@ -6,6 +6,9 @@
 //!
 //! Invariant SQN2: every request of a session takes or discards what it holds of that sequence, so the session never
 //! gets a value after a later one.
+//!
+//! Invariant SQN3: a table lock that shuts out writers expires all held values. Outside a block each attempt has a
+//! transaction of its own, so the lock may be granted between two. Its owner must not find a lower id inserted later.
 
 use super::{Block, Return, Sequences};
 use orrery_base::task::lock;
@@ -25,7 +28,7 @@ struct HeldValue {
 }
 
 impl HeldValues {
-    /// Takes the value that is held of a sequence, unless the sequence has been moved since.
+    /// Takes the value that is held of a sequence, unless it has become invalid.
     pub(crate) fn take(&self, all: &Sequences, sequence: &Sequence) -> Option<i64> {
         let held = lock(&self.0).remove(&sequence.value_id)?;
         (held.epoch == lock(&all.0).epoch(sequence.value_id)).then_some(held.value)

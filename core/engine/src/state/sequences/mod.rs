@@ -45,6 +45,8 @@ struct Blocks {
     discard_count: u64,
     /// On a follower: its requests to the leader, by value id.
     requests: BTreeMap<u32, Arc<from_leader::Requests>>,
+    /// See [`Sequences::expire_held_values`].
+    expiry_count: u64,
 }
 
 /// See [`Sequences::give_back`].
@@ -59,9 +61,9 @@ enum Return {
 }
 
 impl Blocks {
-    /// A number that grows whenever the reserved values of a sequence are discarded.
+    /// A number that grows whenever the values that statements hold of a sequence become invalid.
     fn epoch(&self, value_id: u32) -> u64 {
-        self.setval_counts.get(&value_id).copied().unwrap_or(0) + self.discard_count
+        self.setval_counts.get(&value_id).copied().unwrap_or(0) + self.discard_count + self.expiry_count
     }
 
     /// A node has blocks of its own only while it leads.
@@ -135,6 +137,11 @@ impl Sequences {
         block.left += 1;
         block.last = value.checked_sub(sequence.increment);
         Return::Accepted
+    }
+
+    /// Makes all held values invalid (SQN3).
+    pub(crate) fn expire_held_values(&self) {
+        lock(&self.0).expiry_count += 1;
     }
 
     fn setval_count(&self, value_id: u32) -> u64 {
