@@ -80,11 +80,11 @@ class Cluster:
         assert "-U" in greeting, self.log(node)
         self.user = greeting[greeting.index("-U") + 1]
 
-    def add(self, node: int) -> None:
+    def add(self, node: int, *more: str) -> None:
         """Starts a node beyond the three."""
         self.ports[node], peer_port = free_ports(2)
         self.peers += f",{node}={HOST}:{peer_port}"
-        self.start(node)
+        self.start(node, *more)
 
     def stop(self, node: int) -> None:
         process = self.processes.pop(node)

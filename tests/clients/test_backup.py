@@ -256,6 +256,30 @@ def test_a_follower_archives_a_database_up_to_its_end(site: Site, end: str) -> N
 
 
 @pytest.mark.own_suite
+@pytest.mark.parametrize("end", ["DROP DATABASE shop", "ALTER DATABASE shop RENAME TO store"])
+def test_each_of_five_archives_has_a_database_up_to_its_end(site: Site, end: str) -> None:
+    archives = {node: f"archive{node}" for node in range(1, 6)}
+    with cluster_in(site.home) as cluster:
+        for node in NODES:
+            cluster.start(node, "--archive", archives[node])
+        cluster.found()
+        for node in (4, 5):
+            cluster.add(node, "--archive", archives[node])
+        until(lambda: len(cluster.status(1)["members"]) == 5)
+        cluster.leader()
+        cluster.value("CREATE DATABASE shop")
+        until(lambda: all("shop: from" in site.orrery("restore", archive, "--list") for archive in archives.values()))
+        with psycopg.connect(cluster.address(), dbname="shop") as connection:
+            connection.execute(f"{CREATE}; {LARGE}")
+        before = cluster.value("SELECT now()::text")
+        cluster.value(end)
+        until(lambda: all("then dropped or renamed" in site.orrery("restore", archive, "--list") for archive in archives.values()))
+        for archive in archives.values():
+            site.archive = archive
+            assert site.restored(COUNT, "--database", "shop", "--to", before, database="shop") == "500"
+
+
+@pytest.mark.own_suite
 def test_a_cluster_is_restored_as_a_server_and_as_a_cluster(site: Site) -> None:
     site.archive = "archive"
     owner = "SELECT rolname || rolconnlimit FROM pg_roles r JOIN pg_database ON datdba = r.oid WHERE datname = 'shop'"

@@ -37,7 +37,6 @@ use crate::platform::Platform;
 use crate::server::Server;
 use crate::system::Tokio;
 use health::Health;
-use manifest::Manifest;
 use objects::Objects;
 use orrery_base::Result;
 use orrery_base::codec::Bytes;
@@ -50,7 +49,7 @@ use settings::Settings;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
-use writer::{SCAN_PAUSE, Writer};
+use writer::Writer;
 
 /// Versions of the list of roles that wait in memory. Beyond that, the newest replaces the one before it.
 const ROLE_VERSION_COUNT_MAX: usize = 256;
@@ -123,32 +122,18 @@ impl Archive {
         }
     }
 
-    /// Waits a little until another node has archived the end of a database that was just dropped or renamed. The writer
-    /// needs the database's leader and a majority to learn that it has all commits, so they must not close first.
-    pub(crate) async fn await_last_upload(&self, name: &str) {
-        if lock(&self.writer).upgrade().is_some() {
+    /// If this node is the writer, uploads the last commits of a database that its cluster is about to drop or rename.
+    pub(crate) async fn upload_end(&self, server: &Server, name: &str) {
+        let Some(writer) = lock(&self.writer).upgrade() else { return };
+        let time = now();
+        writer.start_streams(server);
+        if !lock(&writer.streaming).contains(name) {
             return;
         }
-        let time = now();
-        let lacks_end = |manifest: &Manifest| {
-            manifest.waiting.contains_key(name)
-                || manifest
-                    .newest(name)
-                    .is_some_and(|newest| newest.dropped.is_none() && newest.through < time)
-        };
-        let uploaded = async {
-            while Manifest::read(&*self.objects).await?.is_some_and(|(manifest, _)| lacks_end(&manifest)) {
-                tokio::time::sleep(SCAN_PAUSE).await;
-            }
-            Result::<()>::Ok(())
-        };
-        match tokio::time::timeout(STOP_TIME, uploaded).await {
-            Ok(read) => crate::best_effort::best_effort("read the archive's manifest", read),
-            Err(_) => tracing::warn!(
-                database = name,
-                "archive: a database closes before the writer has confirmed its end"
-            ),
-        }
+        lock(&writer.announced_ends).insert(name.to_owned(), time);
+        writer.hurry.send_replace(());
+        let is_archived = || lock(&writer.draft).newest(name).is_some_and(|newest| newest.through >= time);
+        server.platform.within(STOP_TIME, server.platform.until(is_archived)).await;
     }
 
     /// Gives up the lease, after the databases were closed.

@@ -31,6 +31,8 @@ const FLUSH_TIME: Duration = Duration::from_secs(5);
 /// How long a round waits for a node's leader. After that it uploads what the node has applied.
 const LEADER_TIME: Duration = Duration::from_secs(2);
 const LEADER_TIME_AT_CLOSE: Duration = Duration::from_millis(500);
+/// If a database is still open so long after its end was announced, the command may have failed and let clients in again.
+const ANNOUNCEMENT_MICROS: Micros = 10_000_000;
 /// A failed trial restore is repeated after this time at the latest.
 const TRIAL_RETRY_MICROS: Micros = 3_600_000_000;
 
@@ -95,6 +97,7 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
         stream.job.shutdown().await;
         writer.archive.forget_alerts(&stream.name);
         lock(&writer.streaming).remove(&stream.name);
+        lock(&writer.announced_ends).remove(&stream.name);
         drop((stream, running));
     });
 }
@@ -173,9 +176,17 @@ impl Stream {
                 self.finish_job(finished)?;
             }
         }
-        let through = self.round(LEADER_TIME_AT_CLOSE).await?;
+        let through = self.round(LEADER_TIME_AT_CLOSE).await?.or_else(|| self.announced_end());
         lock(&self.writer.flushed).extend(through.map(|it| (self.name.clone(), it)));
         self.writer.publish().await.inspect(|()| self.retain_log())
+    }
+
+    /// The time up to which the draft has all commits, if no client can have committed later. The group's leader
+    /// cannot confirm that any more, because it has closed the database.
+    fn announced_end(&self) -> Option<Micros> {
+        let announced = *lock(&self.writer.announced_ends).get(&self.name)?;
+        let through = self.current.as_ref()?.generation.through;
+        (through >= announced && now().saturating_sub(announced) < ANNOUNCEMENT_MICROS).then_some(through)
     }
 
     /// Uploads the log so far. Returns the time up to which the draft has all commits now, if that is known.

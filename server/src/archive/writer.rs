@@ -49,6 +49,8 @@ pub(super) struct Writer {
     pub is_stalled: AtomicBool,
     /// Databases that were closed with all their commits archived, and when.
     pub flushed: Mutex<BTreeMap<String, Micros>>,
+    /// Databases that the cluster's leader is about to drop or rename, and when it said so.
+    pub announced_ends: Mutex<BTreeMap<String, Micros>>,
     /// The databases whose streams run, also while they close.
     pub streaming: Mutex<BTreeSet<String>>,
     pub bases: Arc<Semaphore>,
@@ -74,6 +76,7 @@ impl Writer {
             suspect_before: AtomicU64::new(0),
             is_stalled: AtomicBool::new(false),
             flushed: Mutex::default(),
+            announced_ends: Mutex::default(),
             streaming: Mutex::default(),
             bases: Arc::new(Semaphore::new(BASE_COUNT_MAX)),
             trials: Arc::new(Semaphore::new(1)),

@@ -43,6 +43,8 @@ pub(crate) enum Purpose {
     Redis(Origin),
     /// A group, and a batch of entries for its audit log.
     Audit(u64, Vec<u8>),
+    /// The name of a database that is about to be dropped or renamed.
+    DatabaseEnd(String),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -225,6 +227,7 @@ impl ClusterNode {
             Ok(Purpose::Audit(group, bytes)) => {
                 call.answer(self.store_audit_batch(group, bytes).await.as_ref()).await
             }
+            Ok(Purpose::DatabaseEnd(name)) => call.answer(self.archive_end(&name).await.as_ref()).await,
             Ok(Purpose::Survey) => call.answer(Ok(self.survey())).await,
             Ok(Purpose::Command(request)) => call.answer(self.carry_out(request).await.as_ref()).await,
             Ok(Purpose::Session(origin)) => {

@@ -9,6 +9,7 @@ pub mod admin;
 mod audit;
 pub(crate) mod calls;
 mod client_address;
+mod database_end;
 mod events;
 mod formats;
 pub(crate) mod forward;

@@ -218,6 +218,7 @@ impl Databases {
 
     /// The rest of DROP DATABASE, and of ALTER DATABASE … RENAME if there is a new name.
     pub(super) async fn drop_or_rename(&self, database: Arc<Database>, to: Option<&str>) -> Result<()> {
+        self.replicated().records.node.announce_end(&database.name).await;
         let (id, led_terms) = (database.member().status().cluster, self.replicated().led_terms.lock().await);
         let change = |it: &mut Registry| match to {
             Some(to) => drop(it.names.insert(id, to.to_owned())),
@@ -349,13 +350,6 @@ impl Databases {
         let (registry, mut renamed) = (replicated.registry().unwrap_or_default(), Vec::new());
         for group in others().iter().filter(|it| !is_listed(&registry, it)) {
             let was_open = group.database().is_ok();
-            // After a rename only the leader waits, because the group needs its followers under the new name.
-            let is_needed_by_archive = group.database().is_ok_and(|database| {
-                registry.dropped.contains(&group.id()) || database.member().is_leading()
-            });
-            if is_needed_by_archive && let Some(archive) = node.server()?.archive.get() {
-                archive.await_last_upload(&group.name).await;
-            }
             best_effort("retire a database's group", group.order(Command::Retire).await);
             // Two databases may have swapped their names.
             let passing = format!("renaming-{:016x}", group.id());
