@@ -608,11 +608,15 @@ impl Running<'_> {
         let metrics = self.state.run.as_ref().and_then(|run| run.watch.get()?.counters_of(&ready.bound));
         let is_counted = metrics.is_some() && self.state.settings.executor != ExecutorChoice::Row;
         let by_rows = if is_counted { Ok(None) } else { self.run_by_rows(statement, ready, params).await };
-        if let Some((row_count, rows)) = by_rows.inspect_err(|_| self.state.held_values.detach())? {
+        if !matches!(by_rows, Ok(None)) {
+            // No attempt follows, and no other statement of a routine may get the held values.
+            self.state.held_values.detach();
+        }
+        if let Some((row_count, rows)) = by_rows? {
             return self.finished_by_rows(statement, row_count, rows).await;
         }
         let context = self.context(&ready.catalog, types, params);
-        // From here on only this context has the held values, so no other statement of a routine gets them.
+        // From here on only this context has the held values.
         self.state.held_values.detach();
         let context = ExecContext { metrics, ..context? };
         if let Statement::Query(plan) = statement {
