@@ -280,6 +280,40 @@ def test_each_of_five_archives_has_a_database_up_to_its_end(site: Site, end: str
 
 
 @pytest.mark.own_suite
+def test_a_drop_waits_for_a_standby_to_replace_a_dead_writer(site: Site) -> None:
+    site.archive = "archive"
+    with cluster_in(site.home, "--archive", "archive") as cluster:
+        cluster.found()
+        writer = until(lambda: next((node for node in NODES if "archive: writing" in cluster.log(node)), None))
+        cluster.command(1, "transfer", str(next(node for node in NODES if node != writer)))
+        cluster.value("CREATE DATABASE shop")
+        until(lambda: "shop: from" in site.orrery("restore", "archive", "--list"))
+        cluster.kill(writer)
+        with psycopg.connect(cluster.address(), dbname="shop") as connection:
+            connection.execute(f"{CREATE}; {LARGE}")
+        before = cluster.value("SELECT now()::text")
+        cluster.value("DROP DATABASE shop")
+        until(lambda: "then dropped or renamed" in site.orrery("restore", "archive", "--list"))
+        assert site.restored(COUNT, "--database", "shop", "--to", before, database="shop") == "500"
+
+
+@pytest.mark.own_suite
+def test_no_restore_lacks_a_renamed_database_silently(site: Site) -> None:
+    with cluster_in(site.home, "--archive", "archive") as cluster:
+        cluster.found()
+        cluster.value("CREATE DATABASE shop0")
+        for number in range(1, 4):
+            old, new = f"shop{number - 1}", f"shop{number}"
+            until(lambda old=old: f"{old}: from" in site.orrery("restore", "archive", "--list"))
+            cluster.value(f"ALTER DATABASE {old} RENAME TO {new}")
+            after = cluster.value("SELECT now()::text")
+            until(lambda number=number: site.orrery("restore", "archive", "--list").count("then dropped or renamed") == number)
+            restore = cluster.orrery("restore", "archive", "--data", f"restored{number}", "--to", after)
+            assert restore.returncode == 0, restore.stderr
+            assert list(site.home.glob(f"restored{number}/shop*.db")) or new in restore.stderr
+
+
+@pytest.mark.own_suite
 def test_a_cluster_is_restored_as_a_server_and_as_a_cluster(site: Site) -> None:
     site.archive = "archive"
     owner = "SELECT rolname || rolconnlimit FROM pg_roles r JOIN pg_database ON datdba = r.oid WHERE datname = 'shop'"

@@ -206,6 +206,14 @@ impl Manifest {
         }
     }
 
+    /// Since when a database that waits has had no base. If it was renamed, that is since the end of its log's
+    /// generation under the former name.
+    pub fn without_base_since(&self, name: &str, log: u64) -> Option<Micros> {
+        let noticed = *self.waiting.get(name)?;
+        let of_log = self.databases.values().flatten().filter(|generation| generation.end.log == log);
+        Some(of_log.map(|generation| generation.through).max().map_or(noticed, |end| end.min(noticed)))
+    }
+
     /// The databases that existed at a time, and had no base yet.
     pub fn waiting_at(&self, time: Micros) -> BTreeSet<String> {
         let was_awaited =

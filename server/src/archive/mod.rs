@@ -33,6 +33,7 @@ pub(crate) use shard_loader::load_restored_shards;
 pub(crate) use stream::Attachment;
 
 use crate::config::Config;
+use crate::database::Database;
 use crate::platform::Platform;
 use crate::server::Server;
 use crate::system::Tokio;
@@ -45,6 +46,7 @@ use orrery_base::time::Micros;
 use orrery_drivers::wall_clock as now;
 use orrery_types::civil::{Civil, civil_from_days, days_from_civil};
 use orrerydb::DirectoryKeys;
+use serde::{Deserialize, Serialize};
 use settings::Settings;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
@@ -71,6 +73,13 @@ pub(crate) struct Archive {
     /// The versions of the roles' file that are not uploaded yet. An empty one means that there is no such file.
     role_versions: Mutex<Vec<(Micros, Bytes)>>,
     writer: Mutex<Weak<Writer>>,
+}
+
+/// A node's answer to [`Archive::upload_end`].
+#[derive(Deserialize, Serialize)]
+pub(crate) struct EndReceipt {
+    pub(crate) archive_id: String,
+    pub(crate) is_writer: bool,
 }
 
 impl Archive {
@@ -122,18 +131,17 @@ impl Archive {
         }
     }
 
-    /// If this node is the writer, uploads the last commits of a database that its cluster is about to drop or rename.
-    pub(crate) async fn upload_end(&self, server: &Server, name: &str) {
-        let Some(writer) = lock(&self.writer).upgrade() else { return };
-        let time = now();
-        writer.start_streams(server);
-        if !lock(&writer.streaming).contains(name) {
-            return;
+    /// Uploads the last commits of a database that its cluster is about to drop or rename, if this node is the writer.
+    /// Returns `None` if it does not stand by either.
+    pub(crate) async fn upload_end(&self, server: &Server, database: &Database) -> Option<EndReceipt> {
+        let stored = self.stored();
+        let writer = lock(&self.writer).upgrade();
+        match &writer {
+            Some(writer) => stream::upload_end(writer, database).await,
+            None if stored.writer.groups.is_disjoint(&lease::groups_of(server)) => return None,
+            None => {}
         }
-        lock(&writer.announced_ends).insert(name.to_owned(), time);
-        writer.hurry.send_replace(());
-        let is_archived = || lock(&writer.draft).newest(name).is_some_and(|newest| newest.through >= time);
-        server.platform.within(STOP_TIME, server.platform.until(is_archived)).await;
+        Some(EndReceipt { archive_id: stored.id.clone(), is_writer: writer.is_some() })
     }
 
     /// Gives up the lease, after the databases were closed.

@@ -2,13 +2,15 @@
 
 use super::manifest::{Generation, Series};
 use super::objects::Objects;
-use super::random_id;
 use super::replay::DrivenStore;
 use super::writer::Writer;
+use super::{now, random_id};
 use orrery_base::time::Micros;
 use orrery_base::{Result, SqlState, Timestamp};
 use orrery_store::{Base, Block, Tail};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The blocks of one object, each of about 1 MiB.
 const BLOCK_COUNT_MAX: usize = 8;
@@ -20,6 +22,27 @@ pub(super) struct Goal {
     /// These cover every commit that was acknowledged before that time.
     pub timestamp: Timestamp,
     pub index: u64,
+}
+
+impl Goal {
+    /// All commits so far. Returns `None` if a node's leader does not confirm them in time.
+    pub async fn now(source: &DrivenStore, leader_time: Duration) -> Option<Goal> {
+        let time = now();
+        let goal = source.run(move |cx, store| async move {
+            if store.is_sharded() {
+                store.shards()?.catch_up(&cx).await?;
+            }
+            Result::<_>::Ok(Goal {
+                time,
+                timestamp: store.published(),
+                index: store.durable_through(&cx).await?,
+            })
+        });
+        match source.store.member() {
+            Some(_) => timeout(leader_time, goal).await.ok().and_then(Result::ok),
+            None => goal.await.ok(),
+        }
+    }
 }
 
 pub(super) struct Shipper {

@@ -17,7 +17,7 @@ use orrery_base::{Duty, Result, Timestamp};
 use orrery_engine::Database as Engine;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -31,8 +31,10 @@ const FLUSH_TIME: Duration = Duration::from_secs(5);
 /// How long a round waits for a node's leader. After that it uploads what the node has applied.
 const LEADER_TIME: Duration = Duration::from_secs(2);
 const LEADER_TIME_AT_CLOSE: Duration = Duration::from_millis(500);
+/// Between two looks at whether a database's end is archived.
+const END_POLL_PAUSE: Duration = Duration::from_millis(10);
 /// If a database is still open so long after its end was announced, the command may have failed and let clients in again.
-const ANNOUNCEMENT_MICROS: Micros = 10_000_000;
+const ANNOUNCEMENT_MICROS: Micros = 30_000_000;
 /// A failed trial restore is repeated after this time at the latest.
 const TRIAL_RETRY_MICROS: Micros = 3_600_000_000;
 
@@ -102,17 +104,34 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
     });
 }
 
+/// Uploads all commits of a database that has no clients left. What takes too long is finished when it closes.
+pub(super) async fn upload_end(writer: &Arc<Writer>, database: &Database) {
+    // A node that has just become the writer has no stream yet.
+    start(writer, database);
+    let Some(disk) = database.files().upgrade() else { return };
+    let source = DrivenStore { store: database.engine.store().clone(), disk };
+    let Some(goal) = Goal::now(&source, LEADER_TIME).await else { return };
+    lock(&writer.announced_ends).insert(database.name.clone(), goal);
+    writer.hurry.send_replace(());
+    let deadline = Instant::now() + FLUSH_TIME;
+    let is_archived =
+        || lock(&writer.draft).newest(&database.name).is_some_and(|newest| newest.through >= goal.time);
+    while !is_archived() && Instant::now() < deadline {
+        sleep(END_POLL_PAUSE).await;
+    }
+}
+
 impl Stream {
     fn new(writer: Arc<Writer>, name: String, source: DrivenStore, engine: Engine) -> Stream {
         let mut draft = lock(&writer.draft);
-        let flushed = lock(&writer.flushed).remove(&name);
+        let ended_at = lock(&writer.ended_at).remove(&name);
         let current = match draft.databases.get_mut(&name).and_then(|it| it.last_mut()) {
             Some(newest) if newest.end.log == source.store.log_id() && newest.dropped.is_none() => {
                 Some(Shipper::new(newest.clone(), None))
             }
             newest => {
                 // It was dropped and made again between two looks.
-                newest.into_iter().for_each(|it| it.dropped = it.dropped.or(flushed));
+                newest.into_iter().for_each(|it| it.dropped = it.dropped.or(ended_at));
                 draft.waiting.entry(name.clone()).or_insert_with(now);
                 None
             }
@@ -140,7 +159,7 @@ impl Stream {
         }
         loop {
             let mut pause = std::pin::pin!(sleep(archive.settings.interval));
-            let outcome = self.round(LEADER_TIME).await.and_then(|_| self.start_job());
+            let outcome = self.round(LEADER_TIME, None).await.and_then(|_| self.start_job());
             if outcome.is_err() || self.next.is_none() {
                 archive.report(Alert::Storage, &self.name, outcome);
             }
@@ -159,14 +178,18 @@ impl Stream {
     }
 
     async fn close(&mut self) {
+        let announced = lock(&self.writer.announced_ends).get(&self.name).copied();
+        let announced = announced.filter(|goal| now().saturating_sub(goal.time) < ANNOUNCEMENT_MICROS);
+        // The database has ended at that time, even if the upload fails.
+        lock(&self.writer.ended_at).extend(announced.map(|goal| (self.name.clone(), goal.time)));
         let is_stalled = self.writer.is_stalled.load(Ordering::SeqCst);
-        if is_stalled || !matches!(timeout(FLUSH_TIME, self.flush()).await, Ok(Ok(()))) {
+        if is_stalled || !matches!(timeout(FLUSH_TIME, self.flush(announced)).await, Ok(Ok(()))) {
             self.writer.is_stalled.store(true, Ordering::SeqCst);
             tracing::warn!(database = self.name, "archive: a database closes before all of it is archived");
         }
     }
 
-    async fn flush(&mut self) -> Result<()> {
+    async fn flush(&mut self, announced: Option<Goal>) -> Result<()> {
         if self.source.is_restoring().await {
             return Ok(());
         }
@@ -176,43 +199,27 @@ impl Stream {
                 self.finish_job(finished)?;
             }
         }
-        let through = self.round(LEADER_TIME_AT_CLOSE).await?.or_else(|| self.announced_end());
-        lock(&self.writer.flushed).extend(through.map(|it| (self.name.clone(), it)));
+        let through = self.round(LEADER_TIME_AT_CLOSE, announced).await?;
+        lock(&self.writer.ended_at).extend(through.map(|it| (self.name.clone(), it)));
         self.writer.publish().await.inspect(|()| self.retain_log())
     }
 
-    /// The time up to which the draft has all commits, if no client can have committed later. The group's leader
-    /// cannot confirm that any more, because it has closed the database.
-    fn announced_end(&self) -> Option<Micros> {
-        let announced = *lock(&self.writer.announced_ends).get(&self.name)?;
-        let through = self.current.as_ref()?.generation.through;
-        (through >= announced && now().saturating_sub(announced) < ANNOUNCEMENT_MICROS).then_some(through)
-    }
-
     /// Uploads the log so far. Returns the time up to which the draft has all commits now, if that is known.
-    async fn round(&mut self, leader_time: Duration) -> Result<Option<Micros>> {
+    /// `announced` stands in for the answer of a leader that has closed the database already.
+    async fn round(&mut self, leader_time: Duration, announced: Option<Goal>) -> Result<Option<Micros>> {
         self.retain_log();
-        let time = now();
-        let goal = self.source.run(move |cx, store| async move {
-            if store.is_sharded() {
-                store.shards()?.catch_up(&cx).await?;
-            }
-            Result::<_>::Ok(Goal {
-                time,
-                timestamp: store.published(),
-                index: store.durable_through(&cx).await?,
-            })
-        });
-        let goal = match self.source.store.member() {
-            Some(_) => timeout(leader_time, goal).await.ok().and_then(Result::ok),
-            None => goal.await.ok(),
-        };
+        let goal = Goal::now(&self.source, leader_time).await;
         self.erasures
             .upload(&self.writer, &self.name, &self.source, self.next.as_ref().map(|it| &it.generation))
             .await?;
         while let Some(current) = &mut self.current {
             let before = current.generation.log_bytes();
-            let shipped = current.ship(&self.writer, &self.source, goal).await?;
+            // Later rounds may have gone beyond the announced goal, and the generation must not go back.
+            let announced =
+                announced.filter(|announced| announced.time > current.generation.through).map(|announced| {
+                    Goal { index: announced.index.max(current.generation.end.index), ..announced }
+                });
+            let shipped = current.ship(&self.writer, &self.source, goal.or(announced)).await?;
             let (has_grown, through) = (current.generation.log_bytes() != before, current.generation.through);
             self.record(has_grown);
             match shipped {
@@ -328,7 +335,7 @@ impl Stream {
         let generation = Generation {
             id: folder.to_string(),
             from,
-            waited_from: lock(&self.writer.draft).waiting.get(&self.name).copied(),
+            waited_from: lock(&self.writer.draft).without_base_since(&self.name, base.position.log),
             end: base.position,
             complete_through: base.timestamp().0,
             trials_from,

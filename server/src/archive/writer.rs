@@ -5,6 +5,7 @@ use super::health::{Alert, SERVER};
 use super::lease::{LEASE_TIME, groups_of, is_connected, is_current};
 use super::manifest::{MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, RoleUpload};
 use super::objects::Version;
+use super::shipper::Goal;
 use super::{Archive, now, random_id, stream};
 use crate::server::Server;
 use orrery_base::hash::hash64;
@@ -47,10 +48,10 @@ pub(super) struct Writer {
     pub suspect_before: AtomicU64,
     /// A database could not be flushed when it closed, so the next ones do not wait either.
     pub is_stalled: AtomicBool,
-    /// Databases that were closed with all their commits archived, and when.
-    pub flushed: Mutex<BTreeMap<String, Micros>>,
-    /// Databases that the cluster's leader is about to drop or rename, and when it said so.
-    pub announced_ends: Mutex<BTreeMap<String, Micros>>,
+    /// Databases that were closed, and a time after their last commit.
+    pub ended_at: Mutex<BTreeMap<String, Micros>>,
+    /// Databases that the cluster's leader is about to drop or rename, and their last commits.
+    pub announced_ends: Mutex<BTreeMap<String, Goal>>,
     /// The databases whose streams run, also while they close.
     pub streaming: Mutex<BTreeSet<String>>,
     pub bases: Arc<Semaphore>,
@@ -75,7 +76,7 @@ impl Writer {
             open_folders: Mutex::default(),
             suspect_before: AtomicU64::new(0),
             is_stalled: AtomicBool::new(false),
-            flushed: Mutex::default(),
+            ended_at: Mutex::default(),
             announced_ends: Mutex::default(),
             streaming: Mutex::default(),
             bases: Arc::new(Semaphore::new(BASE_COUNT_MAX)),
@@ -260,18 +261,46 @@ impl Writer {
                 gone.insert(name);
             }
         }
+        if gone.is_empty() {
+            return;
+        }
+        let has_unnoticed = self.has_unnoticed_database(server).await;
         let mut draft = lock(&self.draft);
         draft.waiting.retain(|name, _| !gone.contains(name));
         // A renamed database stays under its old name until it has a base under the new one.
-        if draft.waiting.keys().any(|it| open.contains(it)) {
+        if has_unnoticed || draft.waiting.keys().any(|it| open.contains(it)) {
             return;
         }
         for (name, all) in &mut draft.databases {
             if let Some(newest) = all.last_mut().filter(|it| it.dropped.is_none() && gone.contains(name)) {
-                newest.dropped = Some(lock(&self.flushed).remove(name).unwrap_or_else(now));
+                let ended_at = lock(&self.ended_at).remove(name);
+                if ended_at.is_none() {
+                    tracing::warn!(
+                        database = name,
+                        "archive: a database is gone, and its last commits may be missing"
+                    );
+                }
+                newest.dropped = Some(ended_at.unwrap_or_else(now));
                 self.changed.notify_one();
             }
         }
+    }
+
+    /// Whether a database exists that no stream has seen yet. It may be a renamed one that is being opened.
+    async fn has_unnoticed_database(&self, server: &Server) -> bool {
+        // If they cannot be listed, none can be opened either.
+        for name in server.databases.names().unwrap_or_default() {
+            let is_known = {
+                let draft = lock(&self.draft);
+                draft.waiting.contains_key(&name)
+                    || draft.newest(&name).is_some_and(|newest| newest.dropped.is_none())
+            };
+            // A file that cannot be opened never gets a stream.
+            if !is_known && (server.config.node.is_some() || server.databases.find(&name).await.is_ok()) {
+                return true;
+            }
+        }
+        false
     }
 
     async fn keep_cleaning(&self, server: &Server) {
