@@ -295,63 +295,6 @@ fn time_travel_gives_back_no_revoked_right() {
 }
 
 #[test]
-fn an_older_snapshot_goes_on_after_a_column_was_dropped() {
-    let definitions = [
-        "create table f (id int, secret int default 1 check (secret > 0))",
-        "create table f (id int, secret int); create index on f ((secret + 1)) where secret > 0",
-        "create table f (id int, secret int, next int generated always as (secret + 1) stored)",
-        "create table f (id int, secret int) partition by range (id); create table part partition of f default",
-        "create table f (id int, secret int); create table child () inherits (f)",
-    ];
-    let statements = [
-        ("select id from f", "1"),
-        ("insert into f (id) values (2) returning id", "2"),
-        ("update f set id = 3 returning id", "3"),
-        ("delete from f returning id", "1"),
-        ("insert into f (id, secret) values (2, 2)", "42703"),
-    ];
-    for definition in definitions {
-        for privileges in ["all", "select (id), insert, update (id), delete"] {
-            for (statement, expected) in statements {
-                let shop = Shop::new();
-                shop.admin(&format!(
-                    "{definition}; insert into f (id) values (1); grant {privileges} on f to ann"
-                ));
-                let ann = shop.database.session_as("ann");
-                shop.ask(&ann, "begin isolation level repeatable read");
-                shop.ask(&ann, "select 1");
-                shop.admin("alter table f drop secret cascade");
-                assert_eq!(shop.ask(&ann, statement), expected, "{definition}; {privileges}; {statement}");
-            }
-        }
-    }
-}
-
-#[test]
-fn a_dropped_column_of_a_partition_is_read_only_through_a_table_that_allowed_it() {
-    let shop = Shop::new();
-    shop.admin(
-        "create table files (body text, secret text) partition by list (body); create table part partition of files default;
-         insert into files values ('closed', 'key'); grant select on files to ann",
-    );
-    let then = shop.admin("select now()");
-    while shop.admin("select now()") == then {}
-    shop.admin("alter table files drop secret; grant select on files to bob");
-    let old = |role, relation| {
-        shop.ask(
-            &shop.database.session_as(role),
-            &format!("select * from {relation} as of system time '{then}'"),
-        )
-    };
-    assert_eq!(
-        [old("ann", "files"), old("ann", "part"), old("bob", "files")],
-        ["closed key", "42501", "closed"]
-    );
-    shop.admin("grant select on part to ann");
-    assert_eq!([old("ann", "files"), old("ann", "part")], ["closed", "closed"]);
-}
-
-#[test]
 fn excluded_and_system_columns_need_their_privileges() {
     let shop = Shop::new();
     shop.admin("revoke select on t from bob; grant insert, update, select (id) on t to bob");

@@ -124,13 +124,7 @@ async fn bind_and_lock(
             })
         };
         let timer = time_planning(scope);
-        let first = bind();
-        if first.as_ref().is_err_and(|error| may_need_hidden_column(scope, error, &catalog, &base)) {
-            drop((timer, first));
-            adopt(scope, &*crate::state::catalog_cache::newest(db, cx).await?, &mut adopted_version)?;
-            continue;
-        }
-        let mut planned = first?;
+        let mut planned = bind()?;
         if planned.has_stale_sizes(&*scope.txn, &db.store) {
             prepared.forget_plans();
             planned = bind()?;
@@ -148,7 +142,9 @@ async fn bind_and_lock(
             check_labels(&catalog, &bound, params)?;
         }
         (scope.calls.bound, scope.calls.catalog) = (Some(bound.clone()), Some(base.clone()));
-        if let Some(what) = (scope.read_only || kept.is_some()).then(|| writing_command(&bound)).flatten() {
+        if (scope.read_only || kept.is_some())
+            && let Some(what) = writing_command(&bound)
+        {
             return Err(write_refusal(db, scope, what, kept.is_some()));
         }
         if is_nested_on_follower(scope) {
@@ -181,17 +177,10 @@ async fn bind_and_lock(
         }
         held.extend(needed);
     }
-    let message = "the schema kept changing while the statement was planned";
-    Err(Error::new(SqlState::SERIALIZATION_FAILURE, message))
-}
-
-/// Whether binding may have failed on a constraint or an index of a dropped column that is hidden from the user. The newest
-/// definition of its table has neither.
-fn may_need_hidden_column(scope: &Scope, error: &Error, catalog: &Catalog, base: &Catalog) -> bool {
-    error.code() == SqlState::UNDEFINED_COLUMN
-        && !scope.is_time_travel
-        && scope.calls.kept_catalog().is_none()
-        && super::dropped_columns::are_hidden(catalog, base)
+    Err(Error::new(
+        SqlState::SERIALIZATION_FAILURE,
+        "the schema kept changing while the statement was planned",
+    ))
 }
 
 /// Why the command `what` must not run here.

@@ -13,7 +13,6 @@ mod copy_files;
 mod copy_parquet;
 pub(crate) mod cursors;
 pub(crate) mod describe;
-mod dropped_columns;
 pub(crate) mod environment;
 pub(crate) mod erase;
 pub(crate) mod errors;

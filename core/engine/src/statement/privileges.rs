@@ -9,7 +9,6 @@ use crate::state::session::{SessionHandle, SessionState};
 use crate::state::settings::Settings;
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::statement::bind::written_tables;
-use crate::statement::dropped_columns;
 use orrery_base::kv::Isolation;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result};
@@ -17,7 +16,7 @@ use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
 use orrery_sql::bind::{Bound, Control, refuse_old_rights};
 use orrery_sql::ddl::Ddl;
 use orrery_sql::ddl::FunctionChange;
-use orrery_types::catalog::access::{Role, SUPERUSER_SETTINGS};
+use orrery_types::catalog::access::{Privileges, Role, SUPERUSER_SETTINGS};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
@@ -59,9 +58,30 @@ pub(crate) async fn current(
             let ids = [table.id.0, now.table(&table.name).map_or(table.id.0, |it| it.id.0)];
             catalog.views.retain(|_, view| !view.depends.iter().any(|id| ids.contains(id)));
         }
-        dropped_columns::hide_unreadable(&mut catalog, then, &now);
+        hide_dropped_columns(&mut catalog, then, &now);
     }
     Ok(Arc::new(catalog))
+}
+
+/// A privilege that was granted after a column was dropped does not cover that column.
+fn hide_dropped_columns(catalog: &mut Catalog, then: &Catalog, now: &Catalog) {
+    let user = catalog.viewer.current;
+    for table in then.tables.values() {
+        let Some(today) = now.table(&table.name).filter(|it| it.id == table.id && !Arc::ptr_eq(it, table))
+        else {
+            continue;
+        };
+        let is_dropped = |ordinal: &usize| today.columns.get(*ordinal).is_none_or(|it| it.hidden);
+        let was_readable =
+            |it: &usize| then.access.allows_column(user, table.id.0, Some(*it), Privileges::SELECT);
+        let dropped =
+            Vec::from_iter(table.visible().map(|it| it.0).filter(|it| is_dropped(it) && !was_readable(it)));
+        if !dropped.is_empty() && !catalog.access.owns(user, table.id.0) {
+            let mut table = Table::clone(table);
+            dropped.into_iter().for_each(|ordinal| table.columns[ordinal].hidden = true);
+            catalog.insert_table(table);
+        }
+    }
 }
 
 /// Whether the table's name, or one of its column names, now refers to a different object.
