@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod dropped_columns;
+
 use orrery_base::{Error, Result};
 use orrery_drivers::{Driver, MemoryDriver, run};
 use orrery_engine::{Credentials, Database, DatabaseOptions, Execution, Session};

@@ -7,6 +7,7 @@ use orrery_expr::routine::Routine;
 use orrery_pl::{Instance, Location};
 use orrery_sql::bind::Bound;
 use orrery_types::catalog::Catalog;
+use orrery_types::catalog::access::WithheldColumns;
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
@@ -23,6 +24,8 @@ pub(crate) struct CallScope {
     /// The statement, and the catalog of its snapshot.
     pub(crate) bound: Option<Arc<Bound>>,
     pub(crate) catalog: Option<Arc<Catalog>>,
+    /// The columns that the statement did not see. The row types of the routines that it calls lack them too.
+    pub(crate) withheld: WithheldColumns,
     /// A procedure that the statement calls may end the transaction.
     pub(crate) may_commit: bool,
     /// A call that the statement made has failed, so its error is no reason to restart.

@@ -5,6 +5,7 @@ use orrery_exec::spool::Spool;
 use orrery_exec::{ExecContext, Query};
 use orrery_sql::bind::Bound;
 use orrery_store::PausedStatement;
+use orrery_types::catalog::access::WithheldColumns;
 use orrery_types::catalog::{Catalog, Sequence, Table};
 use std::sync::{Arc, Mutex};
 
@@ -37,6 +38,7 @@ pub(crate) struct PausedQuery {
     /// As in [`super::calls::CallScope`], for the routines that it calls.
     pub(crate) bound: Option<Arc<Bound>>,
     pub(crate) catalog: Option<Arc<Catalog>>,
+    pub(crate) withheld: WithheldColumns,
 }
 
 impl OpenQuery {

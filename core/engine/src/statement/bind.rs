@@ -142,6 +142,7 @@ async fn bind_and_lock(
             check_labels(&catalog, &bound, params)?;
         }
         (scope.calls.bound, scope.calls.catalog) = (Some(bound.clone()), Some(base.clone()));
+        scope.calls.withheld = catalog.access.withheld.clone();
         if (scope.read_only || kept.is_some())
             && let Some(what) = writing_command(&bound)
         {
@@ -177,10 +178,8 @@ async fn bind_and_lock(
         }
         held.extend(needed);
     }
-    Err(Error::new(
-        SqlState::SERIALIZATION_FAILURE,
-        "the schema kept changing while the statement was planned",
-    ))
+    let message = "the schema kept changing while the statement was planned";
+    Err(Error::new(SqlState::SERIALIZATION_FAILURE, message))
 }
 
 /// Why the command `what` must not run here.

@@ -13,6 +13,7 @@ mod copy_files;
 mod copy_parquet;
 pub(crate) mod cursors;
 pub(crate) mod describe;
+mod dropped_columns;
 pub(crate) mod environment;
 pub(crate) mod erase;
 pub(crate) mod errors;

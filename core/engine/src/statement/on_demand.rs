@@ -70,6 +70,7 @@ impl Running<'_> {
                 .collect(),
             bound: self.scope.calls.bound.clone(),
             catalog: self.scope.calls.catalog.clone(),
+            withheld: self.scope.calls.withheld.clone(),
         })));
         let known = &mut self.state.cursors.queries;
         known.retain(|query| query.strong_count() > 0);
@@ -120,9 +121,11 @@ impl Running<'_> {
         let calls = &mut self.scope.calls;
         let own_bound = std::mem::replace(&mut calls.bound, paused.bound.clone());
         let own_catalog = std::mem::replace(&mut calls.catalog, paused.catalog.clone());
+        let own_withheld = std::mem::replace(&mut calls.withheld, paused.withheld.clone());
         let batch = self.serve_calls(&paused.context, paused.query.next(self.cx)).await;
         self.scope.calls.bound = own_bound;
         self.scope.calls.catalog = own_catalog;
+        self.scope.calls.withheld = own_withheld;
         // A position would be one in the text of another statement.
         batch.map_err(|error| error.moved_to(None))
     }

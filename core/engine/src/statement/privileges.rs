@@ -9,6 +9,7 @@ use crate::state::session::{SessionHandle, SessionState};
 use crate::state::settings::Settings;
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::statement::bind::written_tables;
+use crate::statement::dropped_columns;
 use orrery_base::kv::Isolation;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result};
@@ -16,7 +17,7 @@ use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
 use orrery_sql::bind::{Bound, Control, refuse_old_rights};
 use orrery_sql::ddl::Ddl;
 use orrery_sql::ddl::FunctionChange;
-use orrery_types::catalog::access::{Privileges, Role, SUPERUSER_SETTINGS};
+use orrery_types::catalog::access::{Role, RoleId, SUPERUSER_SETTINGS};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
@@ -53,35 +54,31 @@ pub(crate) async fn current(
         for table in then.tables.values().filter(|it| has_traded_names(it, &now)) {
             catalog.access.objects.remove(&table.id.0);
             if !scope.is_time_travel {
-                catalog.viewer.replaced_tables.push(table.id.0);
+                catalog.viewer.outdated_objects.push(table.id.0);
             }
             let ids = [table.id.0, now.table(&table.name).map_or(table.id.0, |it| it.id.0)];
             catalog.views.retain(|_, view| !view.depends.iter().any(|id| ids.contains(id)));
         }
-        hide_dropped_columns(&mut catalog, then, &now);
+        // The snapshot's defaults, checks and indexes may use sequences and functions that were dropped with them.
+        if !scope.is_time_travel {
+            let sequences = then.sequences.keys().filter(|id| !now.sequences.contains_key(id));
+            let functions = then.functions.keys().filter(|id| !now.functions.contains_key(id));
+            catalog.viewer.outdated_objects.extend(sequences.chain(functions));
+        }
     }
+    let old_rights = &scope.own.first_snapshot.as_ref().unwrap_or(then).access;
+    catalog.access.withheld = dropped_columns::withheld(&readers(scope, &catalog)?, then, old_rights, &now);
     Ok(Arc::new(catalog))
 }
 
-/// A privilege that was granted after a column was dropped does not cover that column.
-fn hide_dropped_columns(catalog: &mut Catalog, then: &Catalog, now: &Catalog) {
-    let user = catalog.viewer.current;
-    for table in then.tables.values() {
-        let Some(today) = now.table(&table.name).filter(|it| it.id == table.id && !Arc::ptr_eq(it, table))
-        else {
-            continue;
-        };
-        let is_dropped = |ordinal: &usize| today.columns.get(*ordinal).is_none_or(|it| it.hidden);
-        let was_readable =
-            |it: &usize| then.access.allows_column(user, table.id.0, Some(*it), Privileges::SELECT);
-        let dropped =
-            Vec::from_iter(table.visible().map(|it| it.0).filter(|it| is_dropped(it) && !was_readable(it)));
-        if !dropped.is_empty() && !catalog.access.owns(user, table.id.0) {
-            let mut table = Table::clone(table);
-            dropped.into_iter().for_each(|ordinal| table.columns[ordinal].hidden = true);
-            catalog.insert_table(table);
-        }
+/// The roles that get what a statement reads: the current user, and the caller of a SECURITY DEFINER function.
+fn readers(scope: &Scope, catalog: &Catalog) -> Result<Vec<RoleId>> {
+    let identity = &scope.view.from.identity;
+    let mut roles = vec![catalog.viewer.current];
+    if identity.definer.is_some() {
+        roles.push(Identity { definer: None, ..identity.clone() }.viewer(&catalog.access)?.current);
     }
+    Ok(roles)
 }
 
 /// Whether the table's name, or one of its column names, now refers to a different object.
@@ -125,7 +122,7 @@ pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -
 /// Whether a statement writes a table that its role cannot fully read.
 pub(crate) fn hides_values(catalog: &Catalog, bound: &Bound) -> bool {
     let (access, user) = (&catalog.access, catalog.viewer.current);
-    let is_open = |table: &&Arc<Table>| table.visible().all(|it| access.reveals(user, table.id.0, it.0));
+    let is_open = |table: &&Arc<Table>| access.reveals_all(user, table);
     !(access.is_superuser(user) || written_tables(bound).iter().all(is_open))
 }
 

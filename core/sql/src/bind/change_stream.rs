@@ -38,7 +38,7 @@ pub fn readable_columns(catalog: &Catalog, table: &Table) -> Vec<usize> {
     let may_read = |it: &usize| {
         catalog.access.allows_column(catalog.viewer.current, table.id.0, Some(*it), Privileges::SELECT)
     };
-    table.visible().map(|it| it.0).filter(may_read).collect()
+    catalog.access.shown_columns(table).map(|(ordinal, _)| ordinal).filter(may_read).collect()
 }
 
 /// The plan gives the [`readable_columns`] and the number of each row that the policies let pass, in any order. Errors: 42501.

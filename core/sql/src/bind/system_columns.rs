@@ -95,6 +95,11 @@ impl ExprBinder<'_, '_> {
         if let Some(key) = key {
             self.binder.read_column(key)?;
             let table = self.binder.catalog.table_by_id(found.id);
+            let is_withheld =
+                |ordinal: &usize| self.binder.catalog.access.withheld.contains(found.id, *ordinal);
+            if table.is_some_and(|table| table.primary_key.iter().any(is_withheld)) {
+                return Err(self.binder.catalog.denied(found.id));
+            }
             let has_row_ids = table.is_none_or(|table| table.primary_key.is_empty());
             self.binder.shared.keys.ctids.push(Ctid {
                 key,

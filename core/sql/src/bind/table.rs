@@ -57,8 +57,8 @@ impl TableBinder<'_, '_> {
         let mut level = Level::forbidding("index expressions");
         let child = &mut self.binder.at_level(&mut level);
         let bind = |child: &mut Binder<'_>| match clause {
-            Some(clause) => child.condition(&scope.scope, tree, clause),
-            None => child.expr(&scope.scope, tree).and_then(|expr| child.known(expr, location(tree))),
+            Some(clause) => child.condition(&scope.own, tree, clause),
+            None => child.expr(&scope.own, tree).and_then(|expr| child.known(expr, location(tree))),
         };
         let bound = without_positions(bind(&mut child.outside_plans())?);
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. } | Expr::Param { .. })) {
@@ -81,6 +81,8 @@ impl TableBinder<'_, '_> {
         let hidden = match self.hidden_exprs() {
             // The body of an index's function may name what this search path lacks, as that of pg_dump does. The rows can still be read.
             Err(error) if error.code().as_str().starts_with("42") => Vec::new(),
+            // The function was dropped with its index after the snapshot.
+            Err(error) if error.code() == SqlState::SERIALIZATION_FAILURE => Vec::new(),
             bound => bound?,
         };
         for (ordinal, expr) in hidden.into_iter().filter(|it| !stale.contains(&it.0)) {

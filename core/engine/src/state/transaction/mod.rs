@@ -385,6 +385,8 @@ pub(crate) struct OwnCatalog {
     pub(crate) base_epoch: Option<u64>,
     /// Above READ COMMITTED: the snapshot's catalog, before the transaction's own DDL.
     pub(crate) snapshot: Option<Arc<Catalog>>,
+    /// What `snapshot` was before the transaction adopted newer definitions, if it did.
+    pub(crate) first_snapshot: Option<Arc<Catalog>>,
     /// The transaction changed the schema.
     pub(crate) changed: bool,
     /// It holds the lock under which a hypertable gets chunks (HYP3).
@@ -420,7 +422,8 @@ impl OwnCatalog {
             }),
             None => snapshot.clone(),
         });
-        self.snapshot = Some(snapshot);
+        let replaced = self.snapshot.replace(snapshot);
+        self.first_snapshot = self.first_snapshot.take().or(replaced);
     }
 }
 

@@ -22,6 +22,7 @@ use orrery_sql::bind::{Bound, RoutineResolver};
 use orrery_store::SuspendedStatement;
 use orrery_types::LogicalType;
 use orrery_types::catalog::Catalog;
+use orrery_types::catalog::access::WithheldColumns;
 use orrery_types::datum::Datum;
 use orrery_types::notice::Notice;
 use orrery_types::text::FormatSettings;
@@ -138,6 +139,11 @@ impl<'a> SessionHost<'a> {
         let own = scope.own.catalog.as_ref().filter(|_| scope.own.changed);
         if let Some(base) = own.or(scope.calls.catalog.as_ref()) {
             self.catalog = scope.view.of(base);
+            if !scope.calls.withheld.is_empty() {
+                let mut catalog = Catalog::clone(&self.catalog);
+                catalog.access.withheld = scope.calls.withheld.clone();
+                self.catalog = Arc::new(catalog);
+            }
         }
     }
 
@@ -402,6 +408,7 @@ impl Host for SessionHost<'_> {
             scope.follow_transaction(run::scope(session, cx, state)?);
             scope.txn.begin_statement()?;
             scope.calls.catalog = Some(crate::state::catalog_cache::newest(&session.db, cx).await?);
+            scope.calls.withheld = WithheldColumns::default();
             (self.is_transaction_new, self.identifiers) = (true, OnceLock::new());
             self.follow_session();
             Ok(())

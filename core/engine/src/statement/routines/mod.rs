@@ -129,6 +129,7 @@ impl Running<'_> {
             let calls = CallScope {
                 frame: Some(frame.clone()),
                 catalog: self.scope.calls.catalog.clone(),
+                withheld: self.scope.calls.withheld.clone(),
                 may_commit,
                 ..CallScope::default()
             };

@@ -54,9 +54,7 @@ impl Binder<'_> {
 
 /// Errors: 0A000 if a guard reads several tables at an earlier time, unless `caller` may read all of them anyway.
 pub fn refuse_old_rights(catalog: &Catalog, caller: RoleId, tables: &[Arc<Table>]) -> Result<()> {
-    let is_open =
-        |table: &Arc<Table>| table.visible().all(|it| catalog.access.reveals(caller, table.id.0, it.0));
-    if tables.len() < 2 || tables.iter().all(is_open) {
+    if tables.len() < 2 || tables.iter().all(|table| catalog.access.reveals_all(caller, table)) {
         return Ok(());
     }
     Err(Error::unsupported("AS OF SYSTEM TIME through a view or function that grants rows by other tables"))

@@ -250,7 +250,8 @@ impl Binder<'_> {
         let id = match parts.first().and_then(origin) {
             Some(occurrence) if parts.iter().all(|part| origin(part) == Some(occurrence)) => {
                 let table = &self.shared.statement.tables[occurrence];
-                let is_whole = table.visible().map(|it| &it.1.name).eq(shape.iter().map(|it| &it.0));
+                let names = self.catalog.access.shown_columns(table).map(|(_, column)| &column.name);
+                let is_whole = names.eq(shape.iter().map(|it| &it.0));
                 if is_whole { table.id.0 } else { 0 }
             }
             _ => 0,
@@ -554,7 +555,7 @@ pub(crate) fn shape_by_id(catalog: &Catalog, id: u32) -> Option<Shape> {
         return None;
     }
     if let Some(table) = catalog.table_by_id(id) {
-        return Some(table.visible().map(|(_, it)| (it.name.clone(), it.ty)).collect());
+        return Some(catalog.access.shown_columns(table).map(|(_, it)| (it.name.clone(), it.ty)).collect());
     }
     if let Some(function) = catalog.functions.get(&id) {
         return function.fields();
@@ -571,7 +572,11 @@ pub(crate) fn shape_by_id(catalog: &Catalog, id: u32) -> Option<Shape> {
 /// The domains of the fields of a composite type or a table.
 pub(crate) fn field_domains(catalog: &Catalog, id: u32) -> Vec<Option<Arc<UserType>>> {
     if let Some(table) = catalog.table_by_id(id) {
-        return table.visible().map(|(_, it)| catalog.types.get(&it.domain?).cloned()).collect();
+        return catalog
+            .access
+            .shown_columns(table)
+            .map(|(_, it)| catalog.types.get(&it.domain?).cloned())
+            .collect();
     }
     match catalog.types.get(&id).map(|it| &it.kind) {
         Some(UserTypeKind::Composite(fields)) => {

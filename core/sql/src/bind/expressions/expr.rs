@@ -17,7 +17,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, extremes};
 use orrery_expr::shared_value::SharedValue;
 use orrery_parse::ast::{self, ExprKind, FunctionCall, Name};
-use orrery_types::catalog::ValueType;
+use orrery_types::catalog::{Ref, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::{Element, Reg, SqlType};
 use std::rc::Rc;
@@ -658,7 +658,12 @@ impl ExprBinder<'_, '_> {
         }
         match self.users_call(function, at) {
             Ok(Some(call)) => Ok(call),
-            Ok(None) => self.built_in_call(function, at),
+            Ok(None) => {
+                if let Some(Ref::Object(id)) = Ref::of(&function.name.text) {
+                    self.binder.catalog.check_not_outdated(id)?;
+                }
+                self.built_in_call(function, at)
+            }
             // A user's `median` comes first, but only for the arguments that it takes.
             Err(error)
                 if function.name.text == orrery_parse::MEDIAN

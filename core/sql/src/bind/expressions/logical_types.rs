@@ -93,7 +93,7 @@ pub(crate) fn in_domain(catalog: &Catalog, ty: SqlType, domain: Option<u32>) -> 
 pub(crate) fn field_type(catalog: &Catalog, row: SqlType, place: usize) -> Option<LogicalType> {
     let SqlType::Record(id @ 1..) = row else { return None };
     if let Some(table) = catalog.table_by_id(id) {
-        return table.visible().nth(place).map(|(_, column)| column.logical_type());
+        return catalog.access.shown_columns(table).nth(place).map(|(_, column)| column.logical_type());
     }
     if let Some(function) = catalog.functions.get(&id) {
         let declared = function.outputs().get(place)?.ty;
@@ -107,7 +107,11 @@ pub(crate) fn field_type(catalog: &Catalog, row: SqlType, place: usize) -> Optio
 pub(crate) fn row_fields(catalog: &Catalog, id: u32) -> Option<Vec<(String, LogicalType)>> {
     if let Some(table) = catalog.table_by_id(id) {
         return Some(
-            table.visible().map(|(_, column)| (column.name.clone(), column.logical_type())).collect(),
+            catalog
+                .access
+                .shown_columns(table)
+                .map(|(_, column)| (column.name.clone(), column.logical_type()))
+                .collect(),
         );
     }
     let mut domains = field_domains(catalog, id).into_iter().map(|domain| domain.map(|domain| domain.id));

@@ -266,11 +266,12 @@ impl FromBinder<'_, '_> {
         self.binder.check_populated(&table)?;
         self.binder.add_base_tables(&table);
         let ids = self.binder.table_columns(&table);
+        let shown_columns = || self.binder.catalog.access.shown_columns(&table);
         let columns =
-            table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
+            shown_columns().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
         let scope = named(shown, columns, renamed)?.of_relation(table.id.0, &table.name);
-        let mut scope = scope.of_object(table.id.0, table.visible().map(|it| it.0));
-        scope.keep_names(table.visible().map(|it| it.1.name.clone()).collect(), renamed);
+        let mut scope = scope.of_object(table.id.0, shown_columns().map(|it| it.0));
+        scope.keep_names(shown_columns().map(|it| it.1.name.clone()).collect(), renamed);
         let nullable = (self.binder.nullable_count > 0).then(|| ids.clone());
         let name = scope.tables[0].clone();
         let (id, row_table, is_joined) = (table.id.0, None, false);

@@ -257,7 +257,11 @@ fn typed_fields(catalog: &Catalog, shape: Shape, id: u32) -> Vec<FieldType> {
     let domains = field_domains(catalog, id);
     // A table's shape lacks the precision of its columns.
     let shape = catalog.table_by_id(id).map_or(shape, |table| {
-        table.visible().map(|(_, column)| (column.name.clone(), column.assigned())).collect()
+        catalog
+            .access
+            .shown_columns(table)
+            .map(|(_, column)| (column.name.clone(), column.assigned()))
+            .collect()
     });
     let field = |(place, (name, ty)): (usize, (String, SqlType))| FieldType {
         name,

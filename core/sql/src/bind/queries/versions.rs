@@ -58,14 +58,15 @@ impl FromBinder<'_, '_> {
         let stored = table.columns.iter().map(|column| column.logical_type());
         let types = stored.chain(versions.types().skip(table.columns.len()).map(Into::into));
         let ids: Vec<ColumnId> = types.map(|ty| self.binder.typed_column(ty)).collect();
-        let own = table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
+        let shown_columns = || self.binder.catalog.access.shown_columns(&table);
+        let own = shown_columns().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
         let period = versions.added_columns().iter().zip(&ids[table.columns.len()..]);
         let period =
             period.map(|(&(name, ty), id)| (if has_ids { orrery_parse::VERSION_ID } else { name }, *id, ty));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
         let scope =
-            scope.of_object(table.id.0, table.visible().map(|it| it.0)).of_relation(table.id.0, &table.name);
+            scope.of_object(table.id.0, shown_columns().map(|it| it.0)).of_relation(table.id.0, &table.name);
         let rows =
             Logical::VirtualScan { source: VirtualTable::Versions(Arc::new(versions)), columns: ids.clone() };
         Ok((self.binder.readable(&table, &ids, rows, false)?, scope))

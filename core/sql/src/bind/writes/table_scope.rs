@@ -38,8 +38,14 @@ impl TableScope {
         });
         let stored = vec![StoredTable { name: shown.clone(), id: table.id.0, ..StoredTable::default() }];
         let scope = Scope { columns: columns.collect(), tables: vec![shown], stored, ..Scope::default() };
-        let scope = Rc::new(scope.of_relation(table.id.0, &table.name));
-        TableScope { own: scope.clone(), scope, ids, computed: Vec::new() }
+        let own = Rc::new(scope.of_relation(table.id.0, &table.name));
+        let mut scope = own.clone();
+        let withheld = &binder.catalog.access.withheld;
+        if !withheld.is_empty() {
+            let mut is_shown = table.visible().map(|(ordinal, _)| !withheld.contains(table.id.0, ordinal));
+            Rc::make_mut(&mut scope).columns.retain(|_| is_shown.next() == Some(true));
+        }
+        TableScope { scope, own, ids, computed: Vec::new() }
     }
 
     /// Of a table whose rows are stored in several: after its columns comes the number of the table that a row is stored in.
@@ -48,8 +54,9 @@ impl TableScope {
         // Ids are given in order, so that it is the next ordinal.
         let row_table = binder.column(SqlType::Reg(Reg::Oid));
         own.ids.push(row_table);
-        Rc::make_mut(&mut own.scope).stored.iter_mut().for_each(|it| it.row_table = Some(row_table));
-        own.own = own.scope.clone();
+        for scope in [&mut own.scope, &mut own.own] {
+            Rc::make_mut(scope).stored.iter_mut().for_each(|stored| stored.row_table = Some(row_table));
+        }
         own
     }
 

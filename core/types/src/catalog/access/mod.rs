@@ -7,6 +7,7 @@ mod acl;
 mod objects;
 mod roles;
 pub mod server;
+mod withheld;
 
 use super::SearchPath;
 use crate::shared_map::SharedMap;
@@ -17,6 +18,7 @@ pub use roles::{
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
+pub use withheld::WithheldColumns;
 
 /// Names of settings, and their values.
 pub type StoredSettings = Vec<(String, String)>;
@@ -32,6 +34,7 @@ pub struct Access {
     pub other_databases: SharedMap<u32, Arc<server::OtherDatabase>>,
     /// Set where a server keeps the roles.
     pub served: Option<Arc<server::Served>>,
+    pub withheld: WithheldColumns,
 }
 
 /// The settings that only a superuser may change.
@@ -119,8 +122,9 @@ pub struct Viewer {
     pub is_replica: bool,
     /// It reads AS OF SYSTEM TIME.
     pub is_past: bool,
-    /// The tables of a transaction's snapshot whose names have come to mean something else. Only a new transaction can use those names.
-    pub replaced_tables: Vec<u32>,
+    /// The tables of a transaction's snapshot whose names have come to mean something else, and its sequences and functions that
+    /// were dropped. Only a new transaction can do without them.
+    pub outdated_objects: Vec<u32>,
     /// `orrery.tuning_hide_indexes = off`
     pub sees_automatic_indexes: bool,
     /// `default_text_search_config`, if it was set.
@@ -336,6 +340,12 @@ impl Access {
     pub fn reveals(&self, role: RoleId, table: u32, column: usize) -> bool {
         self.allows_column(role, table, Some(column), Privileges::SELECT)
             && !self.has_row_security(role, table)
+            && !self.withheld.contains(table, column)
+    }
+
+    /// Whether a role may read a whole table.
+    pub fn reveals_all(&self, role: RoleId, table: &super::Table) -> bool {
+        self.shown_columns(table).all(|(ordinal, _)| self.reveals(role, table.id.0, ordinal))
     }
 
     /// All policies, each with its table's id.

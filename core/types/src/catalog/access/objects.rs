@@ -163,14 +163,18 @@ impl Catalog {
 
     /// 42501, or 40001 if a new transaction would find another table.
     pub fn denied(&self, object: u32) -> Error {
-        if self.viewer.replaced_tables.contains(&object) {
-            let message = format!(
-                "could not serialize access due to a concurrent change of {}",
-                self.described(object)
-            );
-            return Error::new(orrery_base::SqlState::SERIALIZATION_FAILURE, message);
+        let denied = || Error::denied(format!("permission denied for {}", self.described(object)));
+        self.check_not_outdated(object).err().unwrap_or_else(denied)
+    }
+
+    /// Errors: 40001 for one of [`super::Viewer::outdated_objects`].
+    pub fn check_not_outdated(&self, object: u32) -> Result<()> {
+        if !self.viewer.outdated_objects.contains(&object) {
+            return Ok(());
         }
-        Error::denied(format!("permission denied for {}", self.described(object)))
+        let what = self.object(object).map_or_else(|| "the schema".to_owned(), |_| self.described(object));
+        let message = format!("could not serialize access due to a concurrent change of {what}");
+        Err(Error::new(SqlState::SERIALIZATION_FAILURE, message))
     }
 
     /// Errors: 42501 unless the role has one of the privileges.

@@ -57,7 +57,12 @@ impl RowValues {
         let mut aliases = RowAliases::default();
         for (text, at, values) in [("old", Source::OLD, &self.old), ("new", Source::NEW, &new)] {
             let Some(values) = values else { continue };
-            let values = table.visible().map(|(ordinal, _)| values[ordinal].clone()).collect();
+            let values = binder
+                .catalog
+                .access
+                .shown_columns(table)
+                .map(|(ordinal, _)| values[ordinal].clone())
+                .collect();
             aliases.add(
                 binder,
                 &Name { text: text.to_owned(), at },
