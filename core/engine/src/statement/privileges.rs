@@ -45,7 +45,11 @@ pub(crate) async fn current(
     }
     let now = private.map(|own| Arc::new(now.with_temporary_objects_of(own))).unwrap_or(now);
     let mut catalog = scope.view.from.see(Catalog { access: now.access.clone(), ..(**then).clone() });
-    if !catalog.access.is_superuser(catalog.viewer.current) {
+    // A catalog that the transaction has adopted, or added temporary objects to, has newer privileges than its rows.
+    let old_rights = &scope.own.first_snapshot.as_ref().unwrap_or(committed_then).access;
+    catalog.access.withheld = dropped_columns::withheld(&readers(scope, &catalog)?, then, old_rights, &now);
+    // A superuser's old views and functions may name a column that is withheld from its caller.
+    if !catalog.access.is_superuser(catalog.viewer.current) || !catalog.access.withheld.is_empty() {
         catalog.viewer.is_past = scope.is_time_travel;
         // Views and functions also grant access to data, so their current definitions apply.
         (catalog.views, catalog.functions) = (now.views.clone(), now.functions.clone());
@@ -61,13 +65,11 @@ pub(crate) async fn current(
         }
         // The snapshot's defaults, checks and indexes may use sequences and functions that were dropped with them.
         if !scope.is_time_travel {
-            let sequences = then.sequences.keys().filter(|id| !now.sequences.contains_key(id));
-            let functions = then.functions.keys().filter(|id| !now.functions.contains_key(id));
+            let sequences = committed_then.sequences.keys().filter(|id| !now.sequences.contains_key(id));
+            let functions = committed_then.functions.keys().filter(|id| !now.functions.contains_key(id));
             catalog.viewer.outdated_objects.extend(sequences.chain(functions));
         }
     }
-    let old_rights = &scope.own.first_snapshot.as_ref().unwrap_or(then).access;
-    catalog.access.withheld = dropped_columns::withheld(&readers(scope, &catalog)?, then, old_rights, &now);
     Ok(Arc::new(catalog))
 }
 

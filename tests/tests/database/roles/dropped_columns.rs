@@ -1,6 +1,7 @@
 //! A column that was dropped after a snapshot: who may still read it, and that statements go on without it.
 
 use super::Shop;
+use orrery_drivers::run;
 use orrery_engine::Session;
 
 impl Shop {
@@ -165,16 +166,52 @@ fn each_table_of_a_family_goes_by_its_own_rights() {
 }
 
 #[test]
-fn a_policy_that_was_lifted_later_still_hides_it() {
-    let definition = format!(
+fn a_right_on_some_rows_or_without_the_schema_does_not_count() {
+    let under_policy = format!(
         "{PLAIN}; insert into f values (2, 'mine'); grant select on f to ann;
          alter table f enable row level security; create policy own on f using (id = 2)"
     );
-    let read =
-        |change| read_after(&definition, &format!("alter table f drop secret; {change}"), "select * from f");
-    assert_eq!(read("select 1"), "2 mine");
-    assert_eq!(read("alter table f disable row level security"), "1 2");
-    assert_eq!(read("alter policy own on f using (true)"), "1 2");
+    let change =
+        "alter table f drop secret; create view v as select f::text from f; grant select on v to ann";
+    assert_eq!(read_after(&under_policy, change, "select * from v"), "(1) (2)");
+
+    let in_schema =
+        format!("{PLAIN}; create schema s; alter table f set schema s; grant select on s.f to ann");
+    let change = "alter table s.f drop secret; grant usage on schema s to ann";
+    assert_eq!(read_after(&in_schema, change, "select * from s.f"), "1");
+}
+
+#[test]
+fn a_stored_row_of_its_table_does_not_show_it() {
+    let definition = format!(
+        "{PLAIN}; create type pair as (rows f[], n int); create table kept (id int, one f, many pair);
+         insert into kept select 7, f, (array[f], 1)::pair from f; grant select on kept to ann"
+    );
+    let change = "alter table kept drop one, drop many; drop type pair; alter table f drop secret";
+    assert_eq!(read_after(&definition, change, "select * from kept"), "7");
+}
+
+#[test]
+fn a_definer_uses_the_views_that_do_without_it() {
+    let definition = format!(
+        "{PLAIN}; create view v as select secret is not null as is_set from f;
+         create function set_count() returns bigint security definer language plpgsql
+             as 'begin return (select count(*) from public.v where is_set); end'"
+    );
+    let change = "create or replace view v as select true as is_set from f; alter table f drop secret";
+    assert_eq!(read_after(&definition, change, "select * from set_count() found"), "1");
+}
+
+#[test]
+fn copies_lack_it() {
+    let shop = Shop::new();
+    shop.admin(PLAIN);
+    let ann = shop.snapshot_of("ann");
+    shop.admin("alter table f drop secret; grant select on f to ann");
+    assert_eq!(shop.ask(&ann, "create temp table mine as table f"), "");
+    assert_eq!([shop.ask(&ann, "table mine"), shop.ask(&ann, "table f")], ["1", "1"]);
+    let copy = run(&shop.driver, ann.copy_out(&ann.prepare("copy f to stdout").unwrap())).unwrap();
+    assert_eq!(copy.layout().column_count, 1);
 }
 
 #[test]

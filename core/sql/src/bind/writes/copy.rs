@@ -187,6 +187,9 @@ impl DmlBinder<'_, '_> {
         };
         let mut select = ast::Select::empty(name.at);
         for ordinal in copied_columns(&table, columns)? {
+            if columns.is_empty() && self.catalog.access.withheld.contains(table.id.0, ordinal) {
+                continue;
+            }
             let column = &table.columns[ordinal];
             if is_binary && column.ty.named_objects().is_none() && self.catalog.names_objects(column.ty) {
                 return Err(Error::unsupported(
