@@ -27,7 +27,7 @@ pub struct Instance {
     /// Empty until the types of the variables are resolved.
     pub(crate) slots: Vec<Slot>,
     /// The catalog under which that was done.
-    typed_under: Option<Arc<Catalog>>,
+    pub(crate) typed_under: Option<Arc<Catalog>>,
     pub(crate) cache: Cache,
 }
 
@@ -55,6 +55,8 @@ pub(crate) struct Call<'a> {
     pub(crate) row_count: u64,
     /// Rows of a set that the host has not yet.
     pub(crate) pending_rows: Option<ColumnBuilder>,
+    /// The fields that the result's row type had when the call began, if it has others now.
+    pub(crate) callers_row: Option<Arc<RowType>>,
 }
 
 impl Instance {
@@ -98,7 +100,7 @@ impl Instance {
         let program = self.program.clone();
         let mut call = Call::new(self, &program, host)?;
         call.take_arguments(arguments);
-        let result = call.run().await;
+        let result = call.run().await.map(|value| call.for_caller(value));
         self.slots.iter_mut().for_each(|slot| slot.value = Datum::Null);
         result
     }
@@ -110,8 +112,16 @@ impl<'a> Call<'a> {
         program: &'a Program,
         host: &'a mut dyn Host,
     ) -> Result<Call<'a>> {
-        let mut call =
-            Call { own, program, host, address: 0, stack: Vec::new(), row_count: 0, pending_rows: None };
+        let mut call = Call {
+            own,
+            program,
+            host,
+            address: 0,
+            stack: Vec::new(),
+            row_count: 0,
+            pending_rows: None,
+            callers_row: None,
+        };
         call.follow_catalog();
         if call.own.typed_under.as_ref().is_none_or(|it| !Arc::ptr_eq(it, call.host.catalog())) {
             call.resolve_types().map_err(|error| error.moved_to(None))?;
@@ -125,6 +135,7 @@ impl<'a> Call<'a> {
         if self.own.cache.under.as_ref().is_none_or(|it| !Arc::ptr_eq(&it.0, catalog) || it.1 != format) {
             let fragments = self.program.sql.iter().map(|_| None).collect();
             self.own.cache = Cache { under: Some((catalog.clone(), format)), fragments, ..Cache::default() };
+            self.follow_row_types();
         }
     }
 

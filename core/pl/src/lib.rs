@@ -16,6 +16,7 @@ mod integers;
 mod jsonb_lookup;
 mod query_loop;
 mod results;
+mod row_changes;
 mod scalar;
 mod statements;
 mod variables;

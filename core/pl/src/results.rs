@@ -144,6 +144,7 @@ impl Call<'_> {
     }
 
     async fn add_row(&mut self, value: Datum) -> Result<()> {
+        let value = self.for_caller(value);
         let rows = self.pending_rows.get_or_insert_with(|| ColumnBuilder::new(self.own.routine.result, 0));
         rows.push(&value)?;
         if rows.len() >= BATCH_ROW_COUNT || rows.byte_count() >= BATCH_BYTES {

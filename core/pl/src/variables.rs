@@ -42,6 +42,10 @@ impl Type {
 pub(crate) struct RowType(pub(crate) Vec<(Arc<str>, LogicalType)>);
 
 impl RowType {
+    pub(crate) fn of_fields(fields: Vec<(String, LogicalType)>) -> RowType {
+        RowType(fields.into_iter().map(|(name, ty)| (name.into(), ty)).collect())
+    }
+
     pub(crate) fn of_value(value: &Datum) -> Option<Arc<RowType>> {
         let Datum::Record(record) = value else { return None };
         // A row value does not say which enum a label belongs to.
@@ -167,7 +171,7 @@ impl Call<'_> {
             return Some(known.clone());
         }
         let fields = self.own.resolver.fields(self.host.catalog(), id)?;
-        let row = Arc::new(RowType(fields.into_iter().map(|(name, ty)| (name.into(), ty)).collect()));
+        let row = Arc::new(RowType::of_fields(fields));
         self.own.cache.row_types.insert(id, row.clone());
         Some(row)
     }
@@ -255,6 +259,8 @@ impl Call<'_> {
         let (value, ty) = self.evaluate(sql, declared).await?;
         match declared.ty {
             SqlType::Record(_) | SqlType::Unknown => self.assign(target, value, ty).await,
+            // The field may have moved while the expression ran.
+            _ if place.field.is_some() => self.store(self.place(target)?.0, value),
             _ => self.store(place, value),
         }
     }
@@ -267,9 +273,11 @@ impl Call<'_> {
         ty: impl Into<LogicalType>,
     ) -> Result<()> {
         let LogicalType { ty, fields, .. } = ty.into();
-        let (place, declared) = self.place(target)?;
+        let (mut place, declared) = self.place(target)?;
         if !declared.takes(ty) {
             value = self.convert(value, ty, declared).await?;
+            // The field may have moved while the cast ran.
+            (place, _) = self.place(target)?;
         }
         if place.field.is_none() && self.own.slots[place.variable].is_dynamic() {
             let row = match fields
