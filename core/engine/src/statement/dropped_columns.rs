@@ -20,10 +20,9 @@ pub(super) fn withheld(
         // No GRANT can name a table that was dropped whole.
         let Some(today) = now.table_by_id(id).filter(|today| !Arc::ptr_eq(today, table)) else { continue };
         for (ordinal, _) in table.visible() {
-            let is_dropped = today.columns.get(ordinal).is_none_or(|column| column.hidden);
             let may_read =
                 |&role: &RoleId| now.access.owns(role, id) || could_read(old_rights, role, table, ordinal);
-            if is_dropped && !readers.iter().all(may_read) {
+            if is_dropped(today, ordinal) && !readers.iter().all(may_read) {
                 withheld.insert(id, ordinal);
                 narrowed_tables.insert(id);
             }
@@ -32,7 +31,7 @@ pub(super) fn withheld(
     if narrowed_tables.is_empty() {
         return withheld;
     }
-    // A stored row of such a table still has the field. Its column is gone today as well, or the drop would have been refused.
+    // A stored row of such a table still has the field. No column holds such rows today, or the drop would have been refused.
     for table in then.tables.values() {
         for (ordinal, _) in
             table.visible().filter(|(_, column)| holds_rows(then, column.ty, &narrowed_tables))
@@ -41,6 +40,16 @@ pub(super) fn withheld(
         }
     }
     withheld
+}
+
+/// Whether a column is withheld that the table still has, with another type. An answer without it would be wrong.
+pub(super) fn lacks_live_column(table: &Table, withheld: &WithheldColumns, now: &Catalog) -> bool {
+    let is_live = |ordinal| now.table_by_id(table.id.0).is_some_and(|today| !is_dropped(today, ordinal));
+    table.visible().any(|(ordinal, _)| withheld.contains(table.id.0, ordinal) && is_live(ordinal))
+}
+
+fn is_dropped(today: &Table, ordinal: usize) -> bool {
+    today.columns.get(ordinal).is_none_or(|column| column.hidden)
 }
 
 /// Only a right on all rows counts, since a view, a function or a new policy may now lead to those that a policy hid.

@@ -51,11 +51,16 @@ pub(crate) async fn current(
     // A superuser's old views and functions may name a column that is withheld from its caller.
     if !catalog.access.is_superuser(catalog.viewer.current) || !catalog.access.withheld.is_empty() {
         catalog.viewer.is_past = scope.is_time_travel;
+        catalog.viewer.has_newer_views = !scope.is_time_travel;
         // Views and functions also grant access to data, so their current definitions apply.
         (catalog.views, catalog.functions) = (now.views.clone(), now.functions.clone());
         // Current policies and views are stored as text. Deny access to a table in which their names meant
         // something else at the snapshot.
-        for table in then.tables.values().filter(|it| has_traded_names(it, &now)) {
+        let withheld = catalog.access.withheld.clone();
+        let is_unusable = |table: &&Arc<Table>| {
+            has_traded_names(table, &now) || dropped_columns::lacks_live_column(table, &withheld, &now)
+        };
+        for table in then.tables.values().filter(is_unusable) {
             catalog.access.objects.remove(&table.id.0);
             if !scope.is_time_travel {
                 catalog.viewer.outdated_objects.push(table.id.0);

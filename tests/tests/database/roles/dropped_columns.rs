@@ -189,6 +189,21 @@ fn a_stored_row_of_its_table_does_not_show_it() {
     );
     let change = "alter table kept drop one, drop many; drop type pair; alter table f drop secret";
     assert_eq!(read_after(&definition, change, "select * from kept"), "7");
+
+    let shop = Shop::new();
+    shop.admin(&definition);
+    let ann = shop.snapshot_of("ann");
+    shop.admin("alter table kept drop one; alter type pair drop attribute rows; alter table f drop secret");
+    assert_eq!(shop.ask(&ann, "select * from kept"), "40001", "the column `many` is still there");
+}
+
+#[test]
+fn a_view_that_needs_a_newer_column_asks_for_a_retry() {
+    let shop = Shop::new();
+    shop.admin(&format!("{PLAIN}; create view v as select id from f; grant select on v to ann"));
+    let ann = shop.snapshot_of("ann");
+    shop.admin("alter table f add more int; create or replace view v as select id, more from f");
+    assert_eq!(shop.ask(&ann, "select id from v"), "40001");
 }
 
 #[test]
@@ -210,6 +225,8 @@ fn copies_lack_it() {
     shop.admin("alter table f drop secret; grant select on f to ann");
     assert_eq!(shop.ask(&ann, "create temp table mine as table f"), "");
     assert_eq!([shop.ask(&ann, "table mine"), shop.ask(&ann, "table f")], ["1", "1"]);
+    assert_eq!(shop.ask(&ann, "create temp table alike (like f)"), "");
+    assert_eq!(shop.ask(&ann, "insert into alike table f returning alike::text"), "(1)");
     let copy = run(&shop.driver, ann.copy_out(&ann.prepare("copy f to stdout").unwrap())).unwrap();
     assert_eq!(copy.layout().column_count, 1);
 }

@@ -62,7 +62,14 @@ impl DdlBinder<'_, '_> {
         }
         let table = self.names.table(name)?;
         self.names.access.require_read(table.id.0)?;
-        Ok((table.id.0, table.visible().map(|(ordinal, it)| (ordinal, it.clone())).collect()))
+        Ok((
+            table.id.0,
+            self.catalog
+                .access
+                .shown_columns(&table)
+                .map(|(ordinal, column)| (ordinal, column.clone()))
+                .collect(),
+        ))
     }
 
     /// Adds what has no words in CREATE TABLE: indexes that are no constraints, and comments.

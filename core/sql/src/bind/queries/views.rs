@@ -62,8 +62,17 @@ impl Binder<'_> {
         };
         self.shared.keys.are_wanted |= crate::bind::system_columns::may_ask_for_keys(view.query.code());
         let start = self.text_start();
-        let mut bound =
-            self.acting_as(&self.access().actor_in_view(view)).query_of_text(view.id, parsed, name.at)?;
+        let bound =
+            self.acting_as(&self.access().actor_in_view(view)).query_of_text(view.id, parsed, name.at);
+        let mut bound = bound.map_err(|error| {
+            let lacks_object =
+                [SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_TABLE].contains(&error.code());
+            if lacks_object && self.catalog.viewer.has_newer_views {
+                self.catalog.outdated(view.id)
+            } else {
+                error
+            }
+        })?;
         self.check_old_rights(&start, view.id, &view.query)?;
         if self.catalog.access.of(view.id).is_barrier {
             bound.root = bound.root.barrier();

@@ -125,6 +125,8 @@ pub struct Viewer {
     /// The tables of a transaction's snapshot whose names have come to mean something else, and its sequences and functions that
     /// were dropped. Only a new transaction can do without them.
     pub outdated_objects: Vec<u32>,
+    /// The views are today's, and the tables those of a transaction's older snapshot.
+    pub has_newer_views: bool,
     /// `orrery.tuning_hide_indexes = off`
     pub sees_automatic_indexes: bool,
     /// `default_text_search_config`, if it was set.

@@ -169,12 +169,14 @@ impl Catalog {
 
     /// Errors: 40001 for one of [`super::Viewer::outdated_objects`].
     pub fn check_not_outdated(&self, object: u32) -> Result<()> {
-        if !self.viewer.outdated_objects.contains(&object) {
-            return Ok(());
-        }
+        if self.viewer.outdated_objects.contains(&object) { Err(self.outdated(object)) } else { Ok(()) }
+    }
+
+    /// 40001, for an object that only a new transaction can use.
+    pub fn outdated(&self, object: u32) -> Error {
         let what = self.object(object).map_or_else(|| "the schema".to_owned(), |_| self.described(object));
         let message = format!("could not serialize access due to a concurrent change of {what}");
-        Err(Error::new(SqlState::SERIALIZATION_FAILURE, message))
+        Error::new(SqlState::SERIALIZATION_FAILURE, message)
     }
 
     /// Errors: 42501 unless the role has one of the privileges.
