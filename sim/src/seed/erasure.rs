@@ -41,7 +41,10 @@ impl Run {
                     && (self.knobs.store.encryption.is_some()
                         || !erasure::is_neighbours_fingerprint(person, &bytes[at + window.len() - 1..]))
                 {
-                    return Err(Stop::Wrong(format!("person {person} can be read in {file} at {at}")));
+                    let around = bytes[at.saturating_sub(48)..bytes.len().min(at + 64)].escape_ascii();
+                    return Err(Stop::Wrong(format!(
+                        "person {person} can be read in {file} at {at}: {around}"
+                    )));
                 }
             }
         }
