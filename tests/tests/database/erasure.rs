@@ -17,8 +17,12 @@ fn has_marker(path: &Path) -> bool {
 
 /// `#` stands for the marker.
 fn check(statements: &[&str]) {
+    check_with("", statements);
+}
+
+fn check_with(options: &str, statements: &[&str]) {
     let folder = tempfile::tempdir().unwrap();
-    let database = Database::open(folder.path().join("db")).unwrap();
+    let database = Database::open_with_words(folder.path().join("db"), options, None).unwrap();
     let mut connection = database.connect();
     for statement in statements {
         connection.run(&statement.replace('#', MARKER)).unwrap();
@@ -166,6 +170,25 @@ fn a_row_that_once_had_the_erased_key_stays_in_the_log() {
     }
     super::jobs::wait_for(&mut connection, "select 1 from orrery.erasures where state = 'done'");
     assert!(has_marker(folder.path()));
+}
+
+#[test]
+fn a_past_row_that_is_older_than_the_history() {
+    check_with(
+        "memory=128MB history_bytes=6MB",
+        &[
+            "create table visits (id int primary key, mail text); create table other (id int primary key, note text)",
+            "insert into visits select g, repeat('x', 400) from generate_series(1, 10000) g; insert into visits values (10001, '#')",
+            "insert into other select g, repeat('x', 400) from generate_series(1, 6000) g",
+            "checkpoint",
+            // This writes two runs of the history, and the second has the marker.
+            "delete from visits where id > 0",
+            "checkpoint",
+            // This merges the second into a newer run, and lets the first expire.
+            "delete from other where id > 0",
+            "checkpoint",
+        ],
+    );
 }
 
 #[test]

@@ -12,6 +12,8 @@
 //! - ERASE2: the nodes of a cluster expire their histories apart, and only the leader's is searched for matching versions. So every
 //!   node drops what the leader did not have of the searched trees. In a table that a cascade reaches, the search also
 //!   leaves out the time in which its rows referred to rows that have left the history.
+//! - ERASE3: a run may begin before the history does, if it was merged with a part of a large checkpoint whose other parts have
+//!   expired. No search finds the versions that were replaced before the history begins, so they go, whatever their tree.
 
 use super::Scrubber;
 use crate::Txn;
@@ -264,6 +266,8 @@ pub(super) struct PendingErasures {
     all: Vec<(ErasedRows, Timestamp)>,
     /// The trees of which this node may have a longer history than was searched, and from when on that was (ERASE2).
     searched_since: BTreeMap<TreeId, Timestamp>,
+    /// When this node's history begins (ERASE3).
+    history_since: Timestamp,
     /// There are no others up to this commit.
     through: Timestamp,
 }
@@ -328,6 +332,7 @@ impl Scrubber<'_> {
         let mut pending = PendingErasures {
             all: Vec::new(),
             searched_since: BTreeMap::new(),
+            history_since: version.history().since.unwrap_or_default(),
             through: version.state().commit_timestamp,
         };
         for rows in self.erasures_after(cx, self.store.pages.erased_through()).await? {
@@ -403,7 +408,7 @@ impl PurgeRules for PendingErasures {
         let later = || self.all.iter().filter(|it| it.1 > run.after).map(|it| &it.0.erasure);
         if later().any(|it| it.indexes.contains(&tree.0)) {
             TreeRule::Drop
-        } else if later().any(|it| it.tables.contains(&tree.0)) {
+        } else if run.after < self.history_since || later().any(|it| it.tables.contains(&tree.0)) {
             TreeRule::Filter
         } else {
             TreeRule::Keep
@@ -411,7 +416,7 @@ impl PurgeRules for PendingErasures {
     }
 
     fn kept_since(&self, tree: TreeId) -> Timestamp {
-        self.searched_since.get(&tree).copied().unwrap_or_default()
+        self.searched_since.get(&tree).copied().unwrap_or_default().max(self.history_since)
     }
 
     fn erased_until(&self, tree: TreeId, key: &[u8]) -> Timestamp {
