@@ -30,7 +30,8 @@ pub const SLICES: &[Step] = &[
     Step::new("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
     Step::new("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
     Step::new("sim-columns", || simulate("columns", 0, 300, "columns-probes")),
-    Step::new("sim-changes", || simulate("changes", 0, 10_000, "changes-probes")),
+    Step::new("sim-changes", || simulate("changes", 0, 5000, "changes-probes")),
+    Step::new("sim-changes-2", || simulate("changes", 5000, 5000, "changes-probes")),
     Step::new("sim-everything", || {
         Checked
             .program("orrery-sim")?
