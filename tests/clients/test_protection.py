@@ -156,3 +156,38 @@ def test_an_erasure_is_pending_until_every_member_has_done_it(tmp_path):
         cluster.start(3)
         until(lambda: cluster.value("SELECT state FROM orrery.erasures", 2) == "done")
         assert not marked(tmp_path)
+
+
+@pytest.mark.slow
+def test_a_row_that_a_snapshot_has_replaced_is_erased(tmp_path):
+    with cluster_in(tmp_path) as cluster:
+        for node in (1, 2):
+            cluster.start(node, "-o", "history=1")
+        cluster.found()
+        cluster.value(f"CREATE TABLE people (id int PRIMARY KEY, mail text); INSERT INTO people VALUES (1, '{MARKER}'), (2, '')")
+        assert cluster.value("SELECT count(*) FROM people", 3) == 2
+        cluster.stop(3)
+        cluster.value("DELETE FROM people WHERE id = 1")
+
+        def has_left_the_history():
+            cluster.value("UPDATE people SET mail = repeat(md5(random()::text), 5000)")
+            cluster.value("CHECKPOINT")
+            return cluster.value("SELECT count(*) FROM people FOR SYSTEM_TIME ALL WHERE id = 1") == 0
+
+        def transfer_to(node):
+            cluster.command(cluster.leader(), "transfer", str(node))
+            until(lambda: cluster.leader() == node)
+
+        until(has_left_the_history)
+        # A new leader has kept no log for the stopped node, and so sends it a snapshot.
+        old_leader, new_leader = cluster.leader(), cluster.follower()
+        transfer_to(new_leader)
+        for statement in ("UPDATE people SET mail = ''", "CHECKPOINT", "CHECKPOINT"):
+            cluster.value(statement)
+        cluster.start(3)
+        assert cluster.value("SELECT count(*) FROM people", 3) == 1
+        assert marked(tmp_path / "data3")
+        transfer_to(old_leader)
+        cluster.value(f"ERASE FROM people WHERE mail = '{MARKER}'")
+        until(lambda: cluster.value("SELECT state FROM orrery.erasures") == "done")
+        assert not marked(tmp_path)

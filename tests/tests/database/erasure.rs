@@ -172,23 +172,32 @@ fn a_row_that_once_had_the_erased_key_stays_in_the_log() {
     assert!(has_marker(folder.path()));
 }
 
+/// Its last checkpoint writes two runs of the history. The second has the marker, and is merged with the next change of `other`.
+const TWO_RUNS: [&str; 6] = [
+    "create table visits (id int primary key, mail text); create table other (id int primary key, note text)",
+    "insert into visits select g, repeat('x', 400) from generate_series(1, 10000) g; insert into visits values (10001, '#')",
+    "insert into other select g, repeat('x', 400) from generate_series(1, 6000) g",
+    "checkpoint",
+    "delete from visits where id > 0",
+    "checkpoint",
+];
+
 #[test]
 fn a_past_row_that_is_older_than_the_history() {
-    check_with(
-        "memory=128MB history_bytes=6MB",
-        &[
-            "create table visits (id int primary key, mail text); create table other (id int primary key, note text)",
-            "insert into visits select g, repeat('x', 400) from generate_series(1, 10000) g; insert into visits values (10001, '#')",
-            "insert into other select g, repeat('x', 400) from generate_series(1, 6000) g",
-            "checkpoint",
-            // This writes two runs of the history, and the second has the marker.
-            "delete from visits where id > 0",
-            "checkpoint",
-            // This merges the second into a newer run, and lets the first expire.
-            "delete from other where id > 0",
-            "checkpoint",
-        ],
-    );
+    let first_run_expires = ["delete from other where id > 0", "checkpoint"];
+    check_with("memory=128MB history_bytes=6MB", &[&TWO_RUNS[..], &first_run_expires].concat());
+}
+
+#[test]
+fn a_past_row_that_is_older_than_the_history_of_its_table() {
+    let table_leaves_first_run = [
+        "select pg_sleep(3)",
+        "delete from other where id > 0",
+        "checkpoint",
+        "alter table visits set (history = '3s')",
+        "checkpoint",
+    ];
+    check_with("memory=128MB", &[&TWO_RUNS[..], &table_leaves_first_run].concat());
 }
 
 #[test]

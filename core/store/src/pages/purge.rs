@@ -16,6 +16,9 @@ use orrery_base::{Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+/// What the lookup of one key in a run counts towards a step.
+const LOOKUP_BYTES: usize = 512;
+
 /// What a run keeps of one tree.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TreeRule {
@@ -174,7 +177,11 @@ impl PageStore {
             if since >= run.to {
                 until = Timestamp::MAX;
             } else if since > run.after {
-                until = until.max(self.version_at(cx, run, tree, &key, since).await?);
+                let current = match version_within(&old, since)? {
+                    Some(timestamp) => timestamp,
+                    None => self.version_at(cx, run, tree, &key, since, read_bytes).await?,
+                };
+                until = until.max(current);
             }
             let kept = versions_from(&old, until)?;
             *read_bytes += kept.len();
@@ -201,6 +208,7 @@ impl PageStore {
         tree: TreeId,
         key: &[u8],
         time: Timestamp,
+        read_bytes: &mut usize,
     ) -> Result<Timestamp> {
         let version = self.current();
         let reader = self.reader();
@@ -214,9 +222,10 @@ impl PageStore {
         }
         let mut newest = Timestamp::ZERO;
         for later in version.history.runs.iter().filter(|later| later.to >= run.to) {
-            let first = self.rest_of_leaf(cx, later.tree, key.to_vec()).await?.into_iter().next();
-            let Some((_, stored)) = first.filter(|(found, _)| found == key) else { continue };
-            for stored_version in history::versions(&self.read_versions(cx, stored).await?) {
+            *read_bytes += LOOKUP_BYTES;
+            cx.charge(LOOKUP_BYTES).await?;
+            let Some(versions) = self.versions_in(cx, later, key).await? else { continue };
+            for stored_version in history::versions(&versions) {
                 let (timestamp, _) = stored_version?;
                 if timestamp <= time {
                     newest = newest.max(timestamp);
@@ -228,6 +237,18 @@ impl PageStore {
             }
         }
         Ok(newest)
+    }
+
+    async fn versions_in(&self, cx: &Cx, run: &HistoryRun, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        let (version, reader) = (self.current(), self.reader());
+        loop {
+            let missing = match self.get(&version, &reader.pin(), run.tree, key)? {
+                TreeGet::Found { value, .. } => return Ok(Some(value.to_vec())),
+                TreeGet::Absent => return Ok(None),
+                TreeGet::Missing(ptr) => ptr,
+            };
+            self.load(cx, missing).await?;
+        }
     }
 
     /// The rows of the first leaf that has any from `start` on.
@@ -257,6 +278,18 @@ impl PageStore {
             self.load(cx, missing).await?;
         }
     }
+}
+
+/// The timestamp of the version that was current at a `time` within the run that has these `versions`, or zero if all are newer.
+/// `None`: only the tree or a later run says when the newest of them was replaced.
+fn version_within(versions: &[u8], time: Timestamp) -> Result<Option<Timestamp>> {
+    for (place, version) in history::versions(versions).enumerate() {
+        let (timestamp, value) = version?;
+        if timestamp <= time {
+            return Ok((place > 0 || value.is_none()).then_some(timestamp));
+        }
+    }
+    Ok(Some(Timestamp::ZERO))
 }
 
 /// The versions from `until` on. A tombstone of that very time goes too, because its key may be what is erased.

@@ -3,7 +3,7 @@
 
 use super::log_hash::LogHash;
 use orrery_base::codec::Stored;
-use orrery_base::{Error, Result, stored};
+use orrery_base::{Error, Result, Timestamp, stored};
 use orrery_raft::{Change, EntryId, HardState, NodeId, Snapshot};
 use std::collections::BTreeMap;
 
@@ -97,6 +97,11 @@ impl GroupState {
 /// position, and runs to the new commit index. Errors: XX001.
 pub(crate) fn group_state_for_part(old: &[u8], new: &[u8]) -> Result<Vec<u8>> {
     Ok(GroupState { applied: GroupState::read(old)?.applied, ..GroupState::read(new)? }.encode())
+}
+
+/// [`GroupState::history_from`] of a superblock's group state. Errors: XX001.
+pub(crate) fn history_from(group: &[u8]) -> Result<Timestamp> {
+    Ok(Timestamp(GroupState::read(group)?.history_from))
 }
 
 #[cfg(test)]

@@ -42,8 +42,8 @@ mod status;
 mod verify;
 mod write;
 
-pub(crate) use group::group_state_for_part;
 pub use group::{ADDRESS_BYTES_MAX, MEMBER_COUNT_MAX, NodeNumber};
+pub(crate) use group::{group_state_for_part, history_from};
 pub use member::{Member, Observer};
 pub use message::Envelope;
 pub(crate) use open::RecoveredLog;

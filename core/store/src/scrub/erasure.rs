@@ -12,14 +12,14 @@
 //! - ERASE2: the nodes of a cluster expire their histories apart, and only the leader's is searched for matching versions. So every
 //!   node drops what the leader did not have of the searched trees. In a table that a cascade reaches, the search also
 //!   leaves out the time in which its rows referred to rows that have left the history.
-//! - ERASE3: a run may begin before the history does, if it was merged with a part of a large checkpoint whose other parts have
-//!   expired. No search finds the versions that were replaced before the history begins, so they go, whatever their tree.
+//! - ERASE3: a run may begin before a tree's history does: it was merged with a part of a large checkpoint whose other parts have
+//!   expired, or the node has installed a snapshot. No search finds the versions that were replaced before, so they go in all trees.
 
 use super::Scrubber;
-use crate::Txn;
 use crate::commit::queue::Commit;
 use crate::mem::view::{Layer, View};
 use crate::pages::{HistoryRun, PurgeRules, TreeGet, TreeRule};
+use crate::{Txn, replica};
 use orrery_base::codec::Stored;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::system_trees::SystemTree;
@@ -266,8 +266,9 @@ pub(super) struct PendingErasures {
     all: Vec<(ErasedRows, Timestamp)>,
     /// The trees of which this node may have a longer history than was searched, and from when on that was (ERASE2).
     searched_since: BTreeMap<TreeId, Timestamp>,
-    /// When this node's history begins (ERASE3).
+    /// When this node's history begins, and that of the trees with a shorter one (ERASE3).
     history_since: Timestamp,
+    tree_since: BTreeMap<TreeId, Timestamp>,
     /// There are no others up to this commit.
     through: Timestamp,
 }
@@ -329,10 +330,14 @@ impl Scrubber<'_> {
     /// The erasures that the last checkpoint has, and that are not complete.
     pub(super) async fn pending_erasures(self, cx: &Cx) -> Result<PendingErasures> {
         let (version, reader) = (self.store.pages.current(), self.store.pages.reader());
+        // A snapshot counts only once a crash cannot undo it.
+        let snapshot_at =
+            self.store.pages.newest_state().group.as_deref().map(replica::history_from).transpose()?;
         let mut pending = PendingErasures {
             all: Vec::new(),
             searched_since: BTreeMap::new(),
-            history_since: version.history().since.unwrap_or_default(),
+            history_since: version.history().since.max(snapshot_at).unwrap_or_default(),
+            tree_since: version.history().tree_since.clone(),
             through: version.state().commit_timestamp,
         };
         for rows in self.erasures_after(cx, self.store.pages.erased_through()).await? {
@@ -408,7 +413,7 @@ impl PurgeRules for PendingErasures {
         let later = || self.all.iter().filter(|it| it.1 > run.after).map(|it| &it.0.erasure);
         if later().any(|it| it.indexes.contains(&tree.0)) {
             TreeRule::Drop
-        } else if run.after < self.history_since || later().any(|it| it.tables.contains(&tree.0)) {
+        } else if run.after < self.kept_since(tree) || later().any(|it| it.tables.contains(&tree.0)) {
             TreeRule::Filter
         } else {
             TreeRule::Keep
@@ -416,7 +421,8 @@ impl PurgeRules for PendingErasures {
     }
 
     fn kept_since(&self, tree: TreeId) -> Timestamp {
-        self.searched_since.get(&tree).copied().unwrap_or_default().max(self.history_since)
+        let of_tree = self.searched_since.get(&tree).max(self.tree_since.get(&tree));
+        self.history_since.max(of_tree.copied().unwrap_or_default())
     }
 
     fn erased_until(&self, tree: TreeId, key: &[u8]) -> Timestamp {
