@@ -97,7 +97,11 @@ pub fn iteration(scripts: &[Script], rng: &mut Rng, seen: &mut Tally) -> Result<
     }
     drop(connection);
     disk.begin();
-    let (_, findings) = db.check().map_err(|error| format!("the check: {error}"))?;
+    let (_, mut findings) = db.check().map_err(|error| format!("the check: {error}"))?;
+    // The check rightly reports the orphans of a load without foreign keys.
+    if ran.iter().any(|statement| may_skip_foreign_keys(statement)) {
+        findings.retain(|finding| !finding.message.starts_with("foreign key "));
+    }
     match findings.first() {
         Some(first) => {
             let ran = ran.join(";\n");
@@ -105,6 +109,13 @@ pub fn iteration(scripts: &[Script], rng: &mut Rng, seen: &mut Tally) -> Result<
         }
         None => db.close().map_err(|error| format!("the close: {error}")),
     }
+}
+
+/// Whether it names one of a superuser's two switches: `session_replication_role` and DISABLE TRIGGER ALL.
+fn may_skip_foreign_keys(statement: &str) -> bool {
+    let text = statement.to_lowercase();
+    text.contains("session_replication_role")
+        || ["disable", "trigger", "all"].iter().all(|word| text.contains(word))
 }
 
 /// Runs a statement, and notes it among those that `ran` without an error.
