@@ -55,7 +55,7 @@ pub(crate) async fn current(
         // Views and functions also grant access to data, so their current definitions apply.
         (catalog.views, catalog.functions) = (now.views.clone(), now.functions.clone());
         // Current policies and views are stored as text. Deny access to a table in which their names meant
-        // something else at the snapshot.
+        // something else at the snapshot, and to one whose rows would lack a column that it still has.
         let withheld = catalog.access.withheld.clone();
         let is_unusable = |table: &&Arc<Table>| {
             has_traded_names(table, &now) || dropped_columns::lacks_live_column(table, &withheld, &now)

@@ -122,8 +122,8 @@ pub struct Viewer {
     pub is_replica: bool,
     /// It reads AS OF SYSTEM TIME.
     pub is_past: bool,
-    /// The tables of a transaction's snapshot whose names have come to mean something else, and its sequences and functions that
-    /// were dropped. Only a new transaction can do without them.
+    /// The tables of a transaction's snapshot whose names have come to mean something else or that would lack a column which still
+    /// exists, and its sequences and functions that were dropped. Only a new transaction can do without them.
     pub outdated_objects: Vec<u32>,
     /// The views are today's, and the tables those of a transaction's older snapshot.
     pub has_newer_views: bool,
