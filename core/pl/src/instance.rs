@@ -2,6 +2,7 @@
 
 use crate::control::Control;
 use crate::fragments::Fragment;
+use crate::row_changes::RowChange;
 use crate::variables::{RowType, Slot};
 use crate::{Host, Location, Resolver, Type};
 use orrery_base::{Governor, Result};
@@ -55,8 +56,8 @@ pub(crate) struct Call<'a> {
     pub(crate) row_count: u64,
     /// Rows of a set that the host has not yet.
     pub(crate) pending_rows: Option<ColumnBuilder>,
-    /// The fields that the result's row type had when the call began, if it has others now.
-    pub(crate) callers_row: Option<Arc<RowType>>,
+    /// Set if the result's row type has other fields than when the call began.
+    pub(crate) to_callers_row: Option<RowChange>,
 }
 
 impl Instance {
@@ -120,7 +121,7 @@ impl<'a> Call<'a> {
             stack: Vec::new(),
             row_count: 0,
             pending_rows: None,
-            callers_row: None,
+            to_callers_row: None,
         };
         call.follow_catalog();
         if call.own.typed_under.as_ref().is_none_or(|it| !Arc::ptr_eq(it, call.host.catalog())) {
@@ -134,8 +135,11 @@ impl<'a> Call<'a> {
         let (catalog, format) = (self.host.catalog(), self.host.format());
         if self.own.cache.under.as_ref().is_none_or(|it| !Arc::ptr_eq(&it.0, catalog) || it.1 != format) {
             let fragments = self.program.sql.iter().map(|_| None).collect();
-            self.own.cache = Cache { under: Some((catalog.clone(), format)), fragments, ..Cache::default() };
-            self.follow_row_types();
+            let cache = Cache { under: Some((catalog.clone(), format)), fragments, ..Cache::default() };
+            match std::mem::replace(&mut self.own.cache, cache).under {
+                Some((before, _)) => self.follow_row_types(&before),
+                None => self.to_callers_row = None,
+            }
         }
     }
 

@@ -4,69 +4,144 @@
 use crate::instance::Call;
 use crate::variables::RowType;
 use orrery_types::SqlType;
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
+
+/// A row type as one catalog has it.
+struct Version {
+    row: Arc<RowType>,
+    /// Those of a table's columns. The fields of a composite type or a view have none.
+    ordinals: Option<Vec<usize>>,
+}
+
+impl Version {
+    fn new(id: u32, row: Arc<RowType>, catalog: &Catalog) -> Version {
+        let columns = catalog.table_by_id(id).map(|table| catalog.access.shown_columns(table));
+        let ordinals = columns.map(|columns| columns.map(|(ordinal, _)| ordinal).collect());
+        Version { row, ordinals }
+    }
+}
+
+/// Turns the rows of one version of a type into those of another.
+pub(crate) struct RowChange {
+    to: Arc<RowType>,
+    /// For each field of `to`, its place in the other version. One that has none becomes NULL.
+    sources: Vec<Option<usize>>,
+    /// The fields of the other version.
+    source_count: usize,
+}
+
+impl RowChange {
+    /// `None` if both have the same fields under the same names.
+    fn between(from: &Version, to: Version) -> Option<RowChange> {
+        let sources = match (&from.ordinals, &to.ordinals) {
+            (Some(known), Some(wanted)) => {
+                wanted.iter().map(|ordinal| known.iter().position(|other| other == ordinal)).collect()
+            }
+            _ => sources_by_name(&from.row, &to.row),
+        };
+        let source_count = from.row.0.len();
+        let is_same =
+            from.row.names().eq(to.row.names()) && sources.iter().copied().eq((0..source_count).map(Some));
+        (!is_same).then_some(RowChange { to: to.row, sources, source_count })
+    }
+
+    fn apply(&self, value: Datum) -> Datum {
+        let Datum::Record(record) = &value else { return value };
+        let pick = |sources: &[Option<usize>]| {
+            let field =
+                |source: &Option<usize>| record.fields.get((*source)?).map(|field| field.value.clone());
+            self.to.value(sources.iter().map(|source| field(source).unwrap_or(Datum::Null)).collect())
+        };
+        if record.fields.len() == self.source_count {
+            return pick(&self.sources);
+        }
+
+        // An array has kept this row from before an earlier change.
+        RowType::of_value(&value).map_or(Datum::Null, |own| pick(&sources_by_name(&own, &self.to)))
+    }
+}
+
+/// Without ordinals, a field that has a new name in the same place is taken for a renamed one.
+fn sources_by_name(from: &RowType, to: &RowType) -> Vec<Option<usize>> {
+    let has_traded_names =
+        from.types().eq(to.types()) && to.names().all(|name| from.place_of(name).is_some());
+    if has_traded_names {
+        return (0..to.0.len()).map(Some).collect();
+    }
+    let source = |(place, (name, ty)): (usize, (&str, SqlType))| {
+        let is_renamed = from
+            .0
+            .get(place)
+            .is_some_and(|(old_name, old_type)| old_type.ty.base() == ty && to.place_of(old_name).is_none());
+        from.place_of(name).or(is_renamed.then_some(place))
+    };
+    to.names().zip(to.types()).enumerate().map(source).collect()
+}
 
 impl RowType {
     fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| &**name)
     }
 
-    /// A row of another version of this type, with these fields. One that it lacks is NULL.
-    fn adapted(&self, value: Datum) -> Datum {
-        let Datum::Record(record) = &value else { return value };
-        let values = self.0.iter().enumerate().map(|(place, (name, ty))| {
-            let renamed = || {
-                let field = record.fields.get(place)?;
-                (field.ty == ty.ty.base() && self.names().all(|known| known != &*field.name)).then_some(field)
-            };
-            let field = record.fields.iter().find(|field| field.name == *name).or_else(renamed);
-            field.map_or(Datum::Null, |field| field.value.clone())
-        });
-        self.value(values.collect())
+    fn types(&self) -> impl Iterator<Item = SqlType> {
+        self.0.iter().map(|(_, ty)| ty.ty.base())
+    }
+
+    fn place_of(&self, name: &str) -> Option<usize> {
+        self.names().position(|known| known == name)
     }
 }
 
 impl Call<'_> {
-    /// Called when the catalog has changed, and the cache is empty.
-    pub(crate) fn follow_row_types(&mut self) {
+    /// Called when the catalog is no longer `before`, and the cache is empty.
+    pub(crate) fn follow_row_types(&mut self, before: &Catalog) {
         for variable in 0..self.own.slots.len() {
-            let slot = &self.own.slots[variable];
-            let Some(old) = slot.row.clone().filter(|_| !slot.is_dynamic()) else { continue };
-            if let Some(new) = self.changed_row_type(slot.declared.ty, &old) {
+            if let Some(change) = self.change_of_variable(variable, before) {
                 let slot = &mut self.own.slots[variable];
-                slot.value = new.adapted(std::mem::replace(&mut slot.value, Datum::Null));
-                slot.row = Some(new);
+                slot.value = change.apply(std::mem::replace(&mut slot.value, Datum::Null));
+                slot.row = Some(change.to);
             }
         }
-        let result = self.own.routine.result;
-        let at_start = self.row_type_at_start(result);
-        self.callers_row = at_start.filter(|old| self.changed_row_type(result, old).is_some());
+        self.to_callers_row = self.change_of_result();
     }
 
     /// The result with the fields that the calling statement was planned for.
     #[inline]
     pub(crate) fn for_caller(&self, value: Datum) -> Datum {
-        match &self.callers_row {
-            Some(row) => row.adapted(value),
+        match &self.to_callers_row {
+            Some(change) => change.apply(value),
             None => value,
         }
     }
 
-    /// The type's fields now, if they have other names than `old`. Those that stay keep their types, as their values do.
-    fn changed_row_type(&mut self, ty: SqlType, old: &RowType) -> Option<Arc<RowType>> {
-        let mut new = self.row_type(ty).filter(|new| !new.names().eq(old.names()))?;
-        for (name, ty) in &mut Arc::make_mut(&mut new).0 {
-            if let Some((_, old_type)) = old.0.iter().find(|(old_name, _)| old_name == name) {
+    fn change_of_variable(&mut self, variable: usize, before: &Catalog) -> Option<RowChange> {
+        let slot = &self.own.slots[variable];
+        let SqlType::Record(id @ 1..) = slot.declared.ty else { return None };
+        let old = Version::new(id, slot.row.clone()?, before);
+        let mut change = RowChange::between(&old, self.current_version(id)?)?;
+
+        // The fields that stay keep their types, as their values do.
+        for ((_, ty), source) in Arc::make_mut(&mut change.to).0.iter_mut().zip(&change.sources) {
+            if let Some((_, old_type)) = source.and_then(|place| old.row.0.get(place)) {
                 ty.clone_from(old_type);
             }
         }
-        Some(new)
+        Some(change)
     }
 
-    fn row_type_at_start(&self, ty: SqlType) -> Option<Arc<RowType>> {
-        let SqlType::Record(id @ 1..) = ty else { return None };
-        let fields = self.own.resolver.fields(self.own.typed_under.as_ref()?, id)?;
-        Some(Arc::new(RowType::of_fields(fields)))
+    /// From the fields that the result's type has now to those that it had when the call began.
+    fn change_of_result(&mut self) -> Option<RowChange> {
+        let SqlType::Record(id @ 1..) = self.own.routine.result else { return None };
+        let catalog = self.own.typed_under.as_ref()?;
+        let row = Arc::new(RowType::of_fields(self.own.resolver.fields(catalog, id)?));
+        let at_start = Version::new(id, row, catalog);
+        RowChange::between(&self.current_version(id)?, at_start)
+    }
+
+    fn current_version(&mut self, id: u32) -> Option<Version> {
+        let row = self.row_type(SqlType::Record(id))?;
+        Some(Version::new(id, row, self.host.catalog()))
     }
 }

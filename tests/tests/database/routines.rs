@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use orrery_tests::sessions::{database, start, until_waiting, value};
 use orrerydb::{Connection, Database, Value};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -125,4 +126,22 @@ fn the_notices_of_commands_are_taken_with_those_of_routines() {
         Vec::from_iter(notices.iter().map(|it| it.report.message())),
         ["a", "b"].map(|it| format!("table \"{it}\" does not exist, skipping"))
     );
+}
+
+#[test]
+fn a_row_variable_follows_a_change_that_its_statement_waited_for() {
+    let db = database(
+        "create table t (id int, middle text, note text); insert into t values (1, 'gone', 'kept');
+         create function note() returns text language plpgsql as $$
+             declare r t; begin select * into r from t; return r.note; end
+         $$",
+    );
+    let mut holder = db.connect();
+    holder.run("begin; alter table t drop middle").unwrap();
+    let waiter = start(db.connect(), "select set_config('seen.note', note(), false)");
+    until_waiting(&db, 1);
+    holder.run("commit").unwrap();
+    let (mut connection, outcome) = waiter.join().unwrap();
+    outcome.unwrap();
+    assert_eq!(value(&mut connection, "select current_setting('seen.note')"), "kept");
 }
