@@ -17,7 +17,7 @@ pub(crate) struct Fragment {
     pub(crate) statement: Statement,
     /// The variable for each parameter.
     places: Vec<Place>,
-    /// The types that dynamically typed variables had when it was bound.
+    /// The types that variables had when it was bound, if an assignment may change them.
     pub(crate) assumed: Vec<(VariableId, SqlType, Option<Arc<RowType>>)>,
     /// Of an expression: the type that it is converted to.
     target: Option<Type>,
@@ -75,8 +75,10 @@ impl Call<'_> {
         };
         let mut fragment = self.bind(sql.parsed.clone()?, called, parameters, target);
         let slots = fragment.places.iter().map(|it| (it.variable, &self.own.slots[it.variable]));
-        fragment.assumed =
-            slots.filter(|it| it.1.is_dynamic()).map(|(id, slot)| (id, slot.ty, slot.row.clone())).collect();
+        fragment.assumed = slots
+            .filter(|(_, slot)| slot.is_dynamic() || slot.remnants.is_some())
+            .map(|(id, slot)| (id, slot.ty, slot.row.clone()))
+            .collect();
         Ok(fragment)
     }
 
@@ -192,7 +194,14 @@ impl Call<'_> {
         };
         let value = match &fragment.scalar {
             Some((scalar, _)) => scalar.evaluate(
-                &[Slot { declared: from.into(), collation: Collation::Default, ty: from, row: None, value }],
+                &[Slot {
+                    declared: from.into(),
+                    collation: Collation::Default,
+                    ty: from,
+                    row: None,
+                    remnants: None,
+                    value,
+                }],
                 self.host,
             ),
             None => self.only_value(&mut fragment.statement, vec![value]).await.map(|it| it.0),

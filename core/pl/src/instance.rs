@@ -2,7 +2,7 @@
 
 use crate::control::Control;
 use crate::fragments::Fragment;
-use crate::row_changes::RowChange;
+use crate::row_changes::ResultChanges;
 use crate::variables::{RowType, Slot};
 use crate::{Host, Location, Resolver, Type};
 use orrery_base::{Governor, Result};
@@ -42,6 +42,7 @@ pub(crate) struct Cache {
     pub(crate) conversions: Vec<(SqlType, Type)>,
     pub(crate) row_types: BTreeMap<u32, Arc<RowType>>,
     pub(crate) result_row: Option<Arc<RowType>>,
+    pub(crate) result_changes: Option<Arc<ResultChanges>>,
 }
 
 /// One call.
@@ -56,8 +57,6 @@ pub(crate) struct Call<'a> {
     pub(crate) row_count: u64,
     /// Rows of a set that the host has not yet.
     pub(crate) pending_rows: Option<ColumnBuilder>,
-    /// Set if the result's row type has other fields than when the call began.
-    pub(crate) to_callers_row: Option<RowChange>,
 }
 
 impl Instance {
@@ -101,7 +100,10 @@ impl Instance {
         let program = self.program.clone();
         let mut call = Call::new(self, &program, host)?;
         call.take_arguments(arguments);
-        let result = call.run().await.map(|value| call.for_caller(value));
+        let result = match call.run().await {
+            Ok(value) => call.for_caller(value).await,
+            Err(error) => Err(error),
+        };
         self.slots.iter_mut().for_each(|slot| slot.value = Datum::Null);
         result
     }
@@ -113,16 +115,8 @@ impl<'a> Call<'a> {
         program: &'a Program,
         host: &'a mut dyn Host,
     ) -> Result<Call<'a>> {
-        let mut call = Call {
-            own,
-            program,
-            host,
-            address: 0,
-            stack: Vec::new(),
-            row_count: 0,
-            pending_rows: None,
-            to_callers_row: None,
-        };
+        let mut call =
+            Call { own, program, host, address: 0, stack: Vec::new(), row_count: 0, pending_rows: None };
         call.follow_catalog();
         if call.own.typed_under.as_ref().is_none_or(|it| !Arc::ptr_eq(it, call.host.catalog())) {
             call.resolve_types().map_err(|error| error.moved_to(None))?;
@@ -136,9 +130,8 @@ impl<'a> Call<'a> {
         if self.own.cache.under.as_ref().is_none_or(|it| !Arc::ptr_eq(&it.0, catalog) || it.1 != format) {
             let fragments = self.program.sql.iter().map(|_| None).collect();
             let cache = Cache { under: Some((catalog.clone(), format)), fragments, ..Cache::default() };
-            match std::mem::replace(&mut self.own.cache, cache).under {
-                Some((before, _)) => self.follow_row_types(&before),
-                None => self.to_callers_row = None,
+            if let Some((before, _)) = std::mem::replace(&mut self.own.cache, cache).under {
+                self.follow_row_types(&before);
             }
         }
     }
@@ -176,10 +169,12 @@ impl<'a> Call<'a> {
                 collation,
                 ty: declared.ty.base_of_value(),
                 row,
+                remnants: None,
                 value: Datum::Null,
             });
         }
         self.own.typed_under = Some(self.host.catalog().clone());
+        self.follow_result_type();
         Ok(())
     }
 
@@ -195,6 +190,7 @@ impl<'a> Call<'a> {
                         slot.row = RowType::of_value(&value);
                     }
                     slot.value = value;
+                    slot.conform_value();
                 }
             }
             Arguments::Trigger(mut event) => {

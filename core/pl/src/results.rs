@@ -27,9 +27,7 @@ impl Call<'_> {
     /// The fields of a result that is a row, if they are known.
     fn result_row(&mut self) -> Option<Arc<RowType>> {
         if self.own.cache.result_row.is_none() {
-            let of_call = |fields: &Vec<(String, SqlType)>| {
-                Arc::new(RowType(fields.iter().map(|it| (it.0.as_str().into(), it.1.into())).collect()))
-            };
+            let of_call = |fields: &Vec<(String, SqlType)>| Arc::new(RowType::of_columns(fields));
             self.own.cache.result_row = self
                 .row_type(self.own.routine.result)
                 .or_else(|| self.own.routine.fields.as_ref().map(of_call));
@@ -144,7 +142,7 @@ impl Call<'_> {
     }
 
     async fn add_row(&mut self, value: Datum) -> Result<()> {
-        let value = self.for_caller(value);
+        let value = self.for_caller(value).await?;
         let rows = self.pending_rows.get_or_insert_with(|| ColumnBuilder::new(self.own.routine.result, 0));
         rows.push(&value)?;
         if rows.len() >= BATCH_ROW_COUNT || rows.byte_count() >= BATCH_BYTES {

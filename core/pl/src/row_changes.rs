@@ -1,66 +1,81 @@
-//! A row type may lose or gain fields in the middle of a call, by the routine's own ALTER TABLE or by one that a statement
-//! waited for. Rows are assigned by position, so the variables take the new fields, and the caller still gets the old ones.
+//! A row type may change in the middle of a call, by the routine's own ALTER TABLE or by one that a statement waited for.
+//! Fields are read by position, so the rows in variables take the new fields, and the caller still gets the old ones.
 
+use crate::Resolver;
 use crate::instance::Call;
-use crate::variables::RowType;
+use crate::variables::{RowType, Slot, fields_of};
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::plpgsql::VariableId;
 use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
+use orrery_types::record::{Field, RecordValue};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A row type as one catalog has it.
-struct Version {
-    row: Arc<RowType>,
-    /// Those of a table's columns. The fields of a composite type or a view have none.
-    ordinals: Option<Vec<usize>>,
-}
-
-impl Version {
-    fn new(id: u32, row: Arc<RowType>, catalog: &Catalog) -> Version {
-        let columns = catalog.table_by_id(id).map(|table| catalog.access.shown_columns(table));
-        let ordinals = columns.map(|columns| columns.map(|(ordinal, _)| ordinal).collect());
-        Version { row, ordinals }
-    }
-}
-
 /// Turns the rows of one version of a type into those of another.
-pub(crate) struct RowChange {
+struct RowChange {
+    from: RowType,
     to: Arc<RowType>,
-    /// For each field of `to`, its place in the other version. One that has none becomes NULL.
+    /// For each field of `to`, its place in `from`. One that has none becomes NULL.
     sources: Vec<Option<usize>>,
-    /// The fields of the other version.
-    source_count: usize,
+    from_ordinals: Option<Vec<usize>>,
+    to_ordinals: Option<Vec<usize>>,
+}
+
+/// The value that a variable had in a column that was dropped. A rollback may bring the column back.
+pub(crate) struct DroppedField {
+    ordinal: Option<usize>,
+    field: Field,
 }
 
 impl RowChange {
-    /// `None` if both have the same fields under the same names.
-    fn between(from: &Version, to: Version) -> Option<RowChange> {
-        let sources = match (&from.ordinals, &to.ordinals) {
+    fn new(resolver: &dyn Resolver, id: u32, from: &Catalog, to: &Catalog) -> Option<RowChange> {
+        let row = |catalog| resolver.fields(catalog, id).map(RowType::of_fields);
+        let (from_row, to_row) = (row(from)?, row(to)?);
+        let (from_ordinals, to_ordinals) = (ordinals(from, id), ordinals(to, id));
+        let sources = match (&from_ordinals, &to_ordinals) {
             (Some(known), Some(wanted)) => {
                 wanted.iter().map(|ordinal| known.iter().position(|other| other == ordinal)).collect()
             }
-            _ => sources_by_name(&from.row, &to.row),
+            _ => sources_by_name(&from_row, &to_row),
         };
-        let source_count = from.row.0.len();
-        let is_same =
-            from.row.names().eq(to.row.names()) && sources.iter().copied().eq((0..source_count).map(Some));
-        (!is_same).then_some(RowChange { to: to.row, sources, source_count })
+        Some(RowChange { from: from_row, to: Arc::new(to_row), sources, from_ordinals, to_ordinals })
     }
 
-    fn apply(&self, value: Datum) -> Datum {
-        let Datum::Record(record) = &value else { return value };
-        let pick = |sources: &[Option<usize>]| {
-            let field =
-                |source: &Option<usize>| record.fields.get((*source)?).map(|field| field.value.clone());
-            self.to.value(sources.iter().map(|source| field(source).unwrap_or(Datum::Null)).collect())
+    fn is_identity(&self) -> bool {
+        self.from == *self.to && self.sources.iter().copied().eq((0..self.from.0.len()).map(Some))
+    }
+
+    /// The fields of a row that the change drops.
+    fn dropped_fields(&self, value: &Datum) -> Vec<DroppedField> {
+        let Datum::Record(record) = value else { return Vec::new() };
+        let dropped = |(place, field): (usize, &Field)| {
+            let ordinal = self.from_ordinals.as_ref().and_then(|ordinals| ordinals.get(place).copied());
+            (!self.sources.contains(&Some(place))).then(|| DroppedField { ordinal, field: field.clone() })
         };
-        if record.fields.len() == self.source_count {
-            return pick(&self.sources);
+        record.fields.iter().enumerate().filter_map(dropped).collect()
+    }
+
+    /// Gives the fields that the change has added their earlier values, if they are columns that have come back.
+    fn restore(&self, value: &mut Datum, dropped: &[DroppedField]) {
+        let (Datum::Record(record), Some(ordinals)) = (value, &self.to_ordinals) else { return };
+        let fields = Arc::make_mut(record).fields.iter_mut().zip(ordinals).zip(&self.sources);
+        for ((field, ordinal), _) in fields.filter(|(_, source)| source.is_none()) {
+            let is_same = |old: &&DroppedField| {
+                old.ordinal == Some(*ordinal) && old.field.name == field.name && old.field.ty == field.ty
+            };
+            if let Some(old) = dropped.iter().rfind(is_same) {
+                field.value = old.field.value.clone();
+            }
         }
-
-        // An array has kept this row from before an earlier change.
-        RowType::of_value(&value).map_or(Datum::Null, |own| pick(&sources_by_name(&own, &self.to)))
     }
+}
+
+/// Those of a table's columns. The fields of a composite type or a view have none.
+fn ordinals(catalog: &Catalog, id: u32) -> Option<Vec<usize>> {
+    let table = catalog.table_by_id(id)?;
+    Some(catalog.access.shown_columns(table).map(|(ordinal, _)| ordinal).collect())
 }
 
 /// Without ordinals, a field that has a new name in the same place is taken for a renamed one.
@@ -80,6 +95,90 @@ fn sources_by_name(from: &RowType, to: &RowType) -> Vec<Option<usize>> {
     to.names().zip(to.types()).enumerate().map(source).collect()
 }
 
+/// The id of a named row type, or of the elements of an array of one.
+fn row_type_id(ty: SqlType) -> Option<u32> {
+    match ty.element().unwrap_or(ty) {
+        SqlType::Record(id @ 1..) => Some(id),
+        _ => None,
+    }
+}
+
+/// What differs between two catalogs, by the id of the row type. `None` stands for a type whose rows stay as they are.
+#[derive(Default)]
+struct RowChanges(BTreeMap<u32, Option<RowChange>>);
+
+impl RowChanges {
+    /// Adds a type and those of its fields. Returns whether any of them has changed.
+    fn add(&mut self, resolver: &dyn Resolver, ty: SqlType, from: &Catalog, to: &Catalog) -> bool {
+        let Some(id) = row_type_id(ty) else { return false };
+        if let Some(known) = self.0.get(&id) {
+            return known.is_some();
+        }
+        let Some(change) = RowChange::new(resolver, id, from, to) else { return false };
+        let mut has_changed = !change.is_identity();
+        for (_, field) in &change.from.0 {
+            has_changed |= self.add(resolver, field.ty, from, to);
+        }
+        self.0.insert(id, has_changed.then_some(change));
+        has_changed
+    }
+
+    fn get(&self, ty: SqlType) -> Option<&RowChange> {
+        self.0.get(&row_type_id(ty)?)?.as_ref()
+    }
+
+    /// Changes all rows in a value of this type.
+    fn apply(&self, value: &mut Datum, ty: SqlType) {
+        let Some(change) = self.get(ty) else { return };
+        match value {
+            Datum::Array(array) => {
+                Arc::make_mut(array).items.iter_mut().for_each(|item| self.apply(item, ty));
+            }
+            Datum::Record(record) if record.fields.len() == change.from.0.len() => {
+                self.apply_to_fields(Arc::make_mut(record), &change.from);
+                *value = change.to.picked(record, &change.sources);
+            }
+            _ => change.to.take_by_name(value),
+        }
+    }
+
+    fn apply_to_fields(&self, record: &mut RecordValue, row: &RowType) {
+        for (field, (_, ty)) in record.fields.iter_mut().zip(&row.0) {
+            self.apply(&mut field.value, ty.ty);
+        }
+    }
+
+    fn apply_to_variable(&self, slot: &mut Slot) {
+        let Some(old) = slot.row.clone() else {
+            return self.apply(&mut slot.value, slot.ty);
+        };
+        let Some(change) = self.get(slot.ty) else {
+            // A row of no named type may hold rows that have one.
+            if let Datum::Record(record) = &mut slot.value {
+                self.apply_to_fields(Arc::make_mut(record), &old);
+            }
+            return;
+        };
+        let mut dropped = slot.remnants.take().filter(|_| !slot.value.is_null()).unwrap_or_default();
+        dropped.extend(change.dropped_fields(&slot.value));
+        self.apply(&mut slot.value, slot.ty);
+        change.restore(&mut slot.value, &dropped);
+
+        // A value is not cast, so its field keeps the old type until the variable is assigned.
+        let mut row = RowType::clone(&change.to);
+        for (((_, ty), source), value) in row.0.iter_mut().zip(&change.sources).zip(fields_of(&slot.value)) {
+            let old_field = source.and_then(|place| old.0.get(place));
+            if let Some((_, old_type)) = old_field.filter(|(_, old_type)| old_type.ty != ty.ty)
+                && !value.is_null()
+            {
+                ty.clone_from(old_type);
+            }
+        }
+        slot.remnants = (row != *change.to || !dropped.is_empty()).then_some(dropped);
+        slot.row = Some(Arc::new(row));
+    }
+}
+
 impl RowType {
     fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| &**name)
@@ -92,56 +191,131 @@ impl RowType {
     fn place_of(&self, name: &str) -> Option<usize> {
         self.names().position(|known| known == name)
     }
+
+    /// A row with these names, and the fields that `record` has in the places `sources`.
+    fn picked(&self, record: &RecordValue, sources: &[Option<usize>]) -> Datum {
+        let fields = self.0.iter().zip(sources).map(|((name, ty), source)| {
+            let name = name.clone();
+            match source.and_then(|place| record.fields.get(place)).filter(|field| !field.value.is_null()) {
+                Some(field) => Field { name, ..field.clone() },
+                None => Field { name, ty: ty.ty.base(), value: Datum::Null },
+            }
+        });
+        Datum::Record(Arc::new(RecordValue { fields: fields.collect() }))
+    }
+
+    /// Gives these fields to a row of an unknown version of the type.
+    fn take_by_name(&self, value: &mut Datum) {
+        if let Some(own) = RowType::of_value(value)
+            && let Datum::Record(record) = value
+        {
+            *value = self.picked(record, &sources_by_name(&own, self));
+        }
+    }
+}
+
+/// How the result gets the fields that the calling statement was planned for.
+pub(crate) struct ResultChanges {
+    /// From the types of now to those at the start of the call.
+    to_start: RowChanges,
+    /// The fields that the caller expects of a named row type, which may have changed even before the call.
+    planned: Option<RowType>,
 }
 
 impl Call<'_> {
     /// Called when the catalog is no longer `before`, and the cache is empty.
     pub(crate) fn follow_row_types(&mut self, before: &Catalog) {
-        for variable in 0..self.own.slots.len() {
-            if let Some(change) = self.change_of_variable(variable, before) {
-                let slot = &mut self.own.slots[variable];
-                slot.value = change.apply(std::mem::replace(&mut slot.value, Datum::Null));
-                slot.row = Some(change.to);
+        let (resolver, now) = (self.own.resolver, self.host.catalog());
+        let mut changes = RowChanges::default();
+        for slot in &mut self.own.slots {
+            let mut has_changed = changes.add(resolver, slot.ty, before, now);
+            for (_, field) in slot.row.iter().flat_map(|row| &row.0) {
+                has_changed |= changes.add(resolver, field.ty, before, now);
+            }
+            if has_changed {
+                changes.apply_to_variable(slot);
             }
         }
-        self.to_callers_row = self.change_of_result();
+        self.follow_result_type();
+    }
+
+    pub(crate) fn follow_result_type(&mut self) {
+        self.own.cache.result_changes = self.result_changes().map(Arc::new);
+    }
+
+    fn result_changes(&self) -> Option<ResultChanges> {
+        let (resolver, routine) = (self.own.resolver, &self.own.routine);
+        // An array keeps its new rows, since its caller is mostly a routine, which follows the change too.
+        let SqlType::Record(id @ 1..) = routine.result else { return None };
+        let at_start = self.own.typed_under.as_ref()?;
+        let mut to_start = RowChanges::default();
+        let has_changed = to_start.add(resolver, routine.result, self.host.catalog(), at_start);
+
+        // The row of the output parameters belongs to the function, and no ALTER changes its own fields.
+        let started =
+            resolver.fields(at_start, id).filter(|_| id != routine.function.id).map(RowType::of_fields);
+        let planned = started.zip(routine.fields.as_deref()).and_then(|(started, fields)| {
+            let planned = RowType::of_columns(fields);
+            let is_same = planned.names().eq(started.names()) && planned.types().eq(started.types());
+            (has_changed || !is_same).then_some(planned)
+        });
+        (has_changed || planned.is_some()).then_some(ResultChanges { to_start, planned })
     }
 
     /// The result with the fields that the calling statement was planned for.
-    #[inline]
-    pub(crate) fn for_caller(&self, value: Datum) -> Datum {
-        match &self.to_callers_row {
-            Some(change) => change.apply(value),
-            None => value,
+    /// Errors: those of a cast to a field's old type, and 42804 if that would change the value.
+    pub(crate) async fn for_caller(&mut self, value: Datum) -> Result<Datum> {
+        match self.own.cache.result_changes.clone() {
+            Some(changes) => Box::pin(self.with_planned_fields(value, &changes)).await,
+            None => Ok(value),
         }
     }
 
-    fn change_of_variable(&mut self, variable: usize, before: &Catalog) -> Option<RowChange> {
-        let slot = &self.own.slots[variable];
-        let SqlType::Record(id @ 1..) = slot.declared.ty else { return None };
-        let old = Version::new(id, slot.row.clone()?, before);
-        let mut change = RowChange::between(&old, self.current_version(id)?)?;
-
-        // The fields that stay keep their types, as their values do.
-        for ((_, ty), source) in Arc::make_mut(&mut change.to).0.iter_mut().zip(&change.sources) {
-            if let Some((_, old_type)) = source.and_then(|place| old.row.0.get(place)) {
-                ty.clone_from(old_type);
+    async fn with_planned_fields(&mut self, mut value: Datum, changes: &ResultChanges) -> Result<Datum> {
+        changes.to_start.apply(&mut value, self.own.routine.result);
+        let Some(planned) = &changes.planned else { return Ok(value) };
+        planned.take_by_name(&mut value);
+        if let Datum::Record(record) = &mut value {
+            for (field, ty) in Arc::make_mut(record).fields.iter_mut().zip(planned.types()) {
+                self.cast_without_loss(field, ty).await?;
             }
         }
-        Some(change)
+        Ok(value)
     }
 
-    /// From the fields that the result's type has now to those that it had when the call began.
-    fn change_of_result(&mut self) -> Option<RowChange> {
-        let SqlType::Record(id @ 1..) = self.own.routine.result else { return None };
-        let catalog = self.own.typed_under.as_ref()?;
-        let row = Arc::new(RowType::of_fields(self.own.resolver.fields(catalog, id)?));
-        let at_start = Version::new(id, row, catalog);
-        RowChange::between(&self.current_version(id)?, at_start)
+    async fn cast_without_loss(&mut self, field: &mut Field, ty: SqlType) -> Result<()> {
+        // A row value does not say which enum a label belongs to.
+        if field.ty == ty || matches!(field.ty.element().unwrap_or(field.ty), SqlType::Enum(_)) {
+            return Ok(());
+        }
+        let cast = self.convert(field.value.clone(), field.ty, ty.into()).await?;
+        if self.convert(cast.clone(), ty, field.ty.into()).await? != field.value {
+            let (name, given, wanted) = (&field.name, field.ty.name(), ty.name());
+            let detail = format!("Field \"{name}\" has type {given}, but the query expects {wanted}.");
+            let message = "the row type of the function's result has changed";
+            return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).with_detail(detail));
+        }
+        (field.value, field.ty) = (cast, ty);
+        Ok(())
     }
 
-    fn current_version(&mut self, id: u32) -> Option<Version> {
-        let row = self.row_type(SqlType::Record(id))?;
-        Some(Version::new(id, row, self.host.catalog()))
+    /// Forgets what a variable has kept of earlier versions of its type. Its value is about to be replaced.
+    #[cold]
+    pub(crate) fn forget_remnants(&mut self, variable: VariableId) {
+        let row = self.row_type(self.own.slots[variable].ty);
+        let slot = &mut self.own.slots[variable];
+        (slot.row, slot.remnants) = (row, None);
+    }
+}
+
+impl Slot {
+    /// Called with a new value, because a statement that was planned before a change still gives rows with the old fields.
+    #[inline]
+    pub(crate) fn conform_value(&mut self) {
+        if let (Datum::Record(record), Some(row)) = (&self.value, &self.row)
+            && record.fields.len() != row.0.len()
+        {
+            row.take_by_name(&mut self.value);
+        }
     }
 }

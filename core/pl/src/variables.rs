@@ -1,6 +1,7 @@
 //! Variables, their types, and assignment.
 
 use crate::instance::Call;
+use crate::row_changes::DroppedField;
 use orrery_base::{BoxFuture, Error, Result, SqlState};
 use orrery_parse::plpgsql::{Reference, SqlId, VariableId, VariableType};
 use orrery_types::datum::Datum;
@@ -46,6 +47,10 @@ impl RowType {
         RowType(fields.into_iter().map(|(name, ty)| (name.into(), ty)).collect())
     }
 
+    pub(crate) fn of_columns(columns: &[(String, SqlType)]) -> RowType {
+        RowType(columns.iter().map(|(name, ty)| (name.as_str().into(), (*ty).into())).collect())
+    }
+
     pub(crate) fn of_value(value: &Datum) -> Option<Arc<RowType>> {
         let Datum::Record(record) = value else { return None };
         // A row value does not say which enum a label belongs to.
@@ -74,6 +79,8 @@ pub(crate) struct Slot {
     pub(crate) ty: SqlType,
     /// `None` for a scalar, and for a `record` that was not assigned yet.
     pub(crate) row: Option<Arc<RowType>>,
+    /// Set if the value is older than an ALTER of its type, and has lost these fields or keeps old types in `row`.
+    pub(crate) remnants: Option<Vec<DroppedField>>,
     pub(crate) value: Datum,
 }
 
@@ -279,6 +286,9 @@ impl Call<'_> {
             // The field may have moved while the cast ran.
             (place, _) = self.place(target)?;
         }
+        if place.field.is_none() && self.own.slots[place.variable].remnants.is_some() {
+            self.forget_remnants(place.variable);
+        }
         if place.field.is_none() && self.own.slots[place.variable].is_dynamic() {
             let row = match fields
                 .known()
@@ -295,7 +305,9 @@ impl Call<'_> {
             };
             slot.row = row;
         }
-        self.store(place, value)
+        self.store(place, value)?;
+        self.own.slots[place.variable].conform_value();
+        Ok(())
     }
 
     /// Assigns a query's row to one row variable, or its columns to several variables. Missing values are NULL.
@@ -306,9 +318,12 @@ impl Call<'_> {
         row: &Arc<RowType>,
     ) -> Result<()> {
         if let &[Reference { variable, field: None }] = targets
-            && let slot = &mut self.own.slots[variable]
-            && matches!(slot.declared.ty, SqlType::Record(_))
+            && matches!(self.own.slots[variable].declared.ty, SqlType::Record(_))
         {
+            if self.own.slots[variable].remnants.is_some() {
+                self.forget_remnants(variable);
+            }
+            let slot = &mut self.own.slots[variable];
             let value = match slot.row.clone().filter(|_| !slot.is_dynamic()) {
                 Some(own) => self.convert_row(values, row, &own).await?,
                 None => {
