@@ -51,7 +51,7 @@ pub(crate) async fn current(
     // A superuser's old views and functions may name a column that is withheld from its caller.
     if !catalog.access.is_superuser(catalog.viewer.current) || !catalog.access.withheld.is_empty() {
         catalog.viewer.is_past = scope.is_time_travel;
-        catalog.viewer.has_newer_views = !scope.is_time_travel;
+        catalog.viewer.has_newer_views = !scope.is_time_travel && has_other_definitions(then, &now);
         // Views and functions also grant access to data, so their current definitions apply.
         (catalog.views, catalog.functions) = (now.views.clone(), now.functions.clone());
         // Current policies and views are stored as text. Deny access to a table in which their names meant
@@ -86,6 +86,13 @@ fn readers(scope: &Scope, catalog: &Catalog) -> Result<Vec<RoleId>> {
         roles.push(Identity { definer: None, ..identity.clone() }.viewer(&catalog.access)?.current);
     }
     Ok(roles)
+}
+
+/// Whether a view, a function or a policy differs between two catalogs.
+fn has_other_definitions(then: &Catalog, now: &Catalog) -> bool {
+    !(then.views.values().eq(now.views.values())
+        && then.functions.values().eq(now.functions.values())
+        && then.access.policies().eq(now.access.policies()))
 }
 
 /// Whether the table's name, or one of its column names, now refers to a different object.

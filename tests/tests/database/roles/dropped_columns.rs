@@ -198,12 +198,48 @@ fn a_stored_row_of_its_table_does_not_show_it() {
 }
 
 #[test]
-fn a_view_that_needs_a_newer_column_asks_for_a_retry() {
+fn a_definition_that_needs_a_newer_object_asks_for_a_retry() {
+    let wider_view = "alter table f add more int; create or replace view v as select id, more from f";
+    let cases = [
+        (wider_view, "select id from v"),
+        (wider_view, "update v set id = 2"),
+        (wider_view, "insert into v values (2)"),
+        (
+            "create type mood as enum ('sad'); create or replace view v as select id, 'sad'::mood from f",
+            "select id from v",
+        ),
+        (
+            "drop view v; alter table f alter id type text; create view v as select upper(id) from f;
+             grant select on v to ann",
+            "table v",
+        ),
+        (
+            "alter table f add more int; grant select on f to ann; alter table f enable row level security;
+             create policy p on f using (more = 1)",
+            "select id from f",
+        ),
+        ("alter table f drop secret; grant select on f to ann", "create temp table t (like f including all)"),
+    ];
+    for (change, statement) in cases {
+        let shop = Shop::new();
+        shop.admin(&format!("{PLAIN}; create view v as select id from f; grant all on v to ann"));
+        let ann = shop.snapshot_of("ann");
+        shop.admin(change);
+        assert_eq!(shop.ask(&ann, statement), "40001", "{change}; {statement}");
+    }
+}
+
+#[test]
+fn a_view_that_was_broken_before_gives_its_own_error() {
     let shop = Shop::new();
-    shop.admin(&format!("{PLAIN}; create view v as select id from f; grant select on v to ann"));
+    shop.admin(
+        "create function gone() returns int language sql as 'select 1';
+         create function broken() returns int language sql stable as 'select gone()';
+         create view v as select broken(); grant select on v to ann; drop function gone",
+    );
     let ann = shop.snapshot_of("ann");
-    shop.admin("alter table f add more int; create or replace view v as select id, more from f");
-    assert_eq!(shop.ask(&ann, "select id from v"), "40001");
+    shop.admin("create table other (id int)");
+    assert_eq!(shop.ask(&ann, "table v"), "42883");
 }
 
 #[test]

@@ -240,8 +240,12 @@ impl PolicyBinder<'_, '_> {
             (self.binder.shared.statement.subqueries.len(), self.binder.shared.statement.tables.len());
         let (actor, views) =
             (Actor { reader: *role, ..self.binder.actor.clone() }, [self.binder.views, &[policy]].concat());
-        let (condition, own) = Binder { actor: &actor, views: &views, ..self.binder.child() }
-            .policy_condition(table, &tree, stored.is_resolved())?;
+        let bound = Binder { actor: &actor, views: &views, ..self.binder.child() }.policy_condition(
+            table,
+            &tree,
+            stored.is_resolved(),
+        );
+        let (condition, own) = bound.map_err(|error| self.binder.outdated_definition(table.id.0, error))?;
         // Their rows of then would give rights that have been taken away since.
         if self.binder.catalog.viewer.is_past && self.binder.shared.statement.tables.len() > table_count + 1 {
             return Err(Error::unsupported("AS OF SYSTEM TIME under a policy that reads tables"));

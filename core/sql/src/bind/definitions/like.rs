@@ -35,6 +35,11 @@ impl DdlBinder<'_, '_> {
             create.columns.splice(place..place, columns);
             added += count;
             if let Some(table) = self.catalog.table(&self.names.stored(&like.table.text)) {
+                // The snapshot's constraints and indexes may name a column that is withheld.
+                let lacks_column = count < table.visible().count();
+                if lacks_column && (includes(&like, "constraints") || includes(&like, "indexes")) {
+                    return Err(self.catalog.outdated(table.id.0));
+                }
                 create.constraints.extend(constraints(table, &like)?);
             }
         }

@@ -64,21 +64,30 @@ impl Binder<'_> {
         let start = self.text_start();
         let bound =
             self.acting_as(&self.access().actor_in_view(view)).query_of_text(view.id, parsed, name.at);
-        let mut bound = bound.map_err(|error| {
-            let lacks_object =
-                [SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_TABLE].contains(&error.code());
-            if lacks_object && self.catalog.viewer.has_newer_views {
-                self.catalog.outdated(view.id)
-            } else {
-                error
-            }
-        })?;
+        let mut bound = bound.map_err(|error| self.outdated_definition(view.id, error))?;
         self.check_old_rights(&start, view.id, &view.query)?;
         if self.catalog.access.of(view.id).is_barrier {
             bound.root = bound.root.barrier();
         }
         choose_columns(view, &mut bound)?;
         Ok(bound)
+    }
+
+    /// Turns the error of a view or policy into 40001, if it may only need objects that are newer than the snapshot.
+    pub(crate) fn outdated_definition(&self, object: u32, error: Error) -> Error {
+        let misses_object = matches!(
+            error.code(),
+            SqlState::UNDEFINED_COLUMN
+                | SqlState::UNDEFINED_TABLE
+                | SqlState::UNDEFINED_OBJECT
+                | SqlState::UNDEFINED_FUNCTION
+                | SqlState::DATATYPE_MISMATCH
+        );
+        if misses_object && self.catalog.viewer.has_newer_views {
+            self.catalog.outdated(object)
+        } else {
+            error
+        }
     }
 
     /// The query of a text that sees nothing of the statement around it; `id` tells whose text it is. Its errors stand at `at`.

@@ -165,7 +165,8 @@ impl DmlBinder<'_, '_> {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
 
-        let (below, fields, exprs, predicate) = bound.map_err(|error| aggregated(error, &view, verb))?;
+        let (below, fields, exprs, predicate) = bound
+            .map_err(|error| self.binder.outdated_definition(view.id, aggregated(error, &view, verb)))?;
         self.binder.shared.texts.push(parsed);
         let places = column_places(&view, &fields)?;
         let exprs: Vec<Expr> = places.into_iter().map(|place| exprs[place].clone()).collect();
