@@ -46,7 +46,10 @@ pub const SLICES: &[Step] = &[
     Step::new("sim-shards-2", || simulate("shards", 10_000, 10_000, "shards-probes")),
     Step::new("sim-applications", bindings::python::applications),
     Step::new("mutation-all", || Checked.program("orrery-mutation")?.run()),
-    Step::new("fuzz-long", fuzz),
+    Step::new("fuzz-long", || {
+        fuzz(["sql", "protocol", "mysql", "flight", "neon", "rest", "ingest", "redis"])
+    }),
+    Step::new("fuzz-files", || fuzz(["pages", "log"])),
     Step::new("limits-all", || Checked.program("orrery-limits")?.run()),
     Step::new("chaos-long", chaos_at_length),
     Step::new("operations", || suites::OPERATIONS.run(Checked)),
@@ -132,12 +135,10 @@ fn compare_plans() -> Result<Outcome, Failure> {
         .run()
 }
 
-fn fuzz() -> Result<Outcome, Failure> {
+fn fuzz<const N: usize>(targets: [&str; N]) -> Result<Outcome, Failure> {
     let fuzzer = Checked.build("orrery-fuzz")?;
     let target = |name| program(&fuzzer.to_string_lossy()).args([name, "--iterations", "20000"]);
-    run_side_by_side(
-        ["pages", "log", "sql", "protocol", "mysql", "flight", "neon", "rest", "ingest", "redis"].map(target),
-    )
+    run_side_by_side(targets.map(target))
 }
 
 fn chaos_at_length() -> Result<Outcome, Failure> {
