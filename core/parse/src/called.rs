@@ -5,7 +5,7 @@ use crate::plpgsql::Variables;
 use orrery_types::catalog::{Function, FunctionParameter};
 use orrery_types::{LogicalType, SqlType};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Called {
     /// The name of an SQL function, which may qualify its parameters.
     pub function: String,
@@ -25,7 +25,7 @@ pub struct Called {
 }
 
 /// What the value of an expression is converted to. [`SqlType::Unknown`] leaves it as it is.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Target {
     pub ty: SqlType,
     pub domain: Option<u32>,

@@ -2,6 +2,7 @@
 
 use crate::instance::Call;
 use crate::query_loop::QueryLoop;
+use crate::row_changes::RowChanges;
 use crate::scalar::integer;
 use crate::statements::Rows;
 use crate::variables::{RowType, fields_of};
@@ -11,6 +12,7 @@ use orrery_parse::plpgsql::{Handlers, Label, LoopSource, Op, Reference, SqlId};
 use orrery_types::LogicalType;
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 
@@ -35,7 +37,16 @@ pub(crate) enum Progress {
     Range { next: i64, last: i64, step: i64 },
     Query(Box<QueryLoop>),
     Cursor(String),
-    Values(std::vec::IntoIter<Datum>, LogicalType),
+    Array(Box<ArrayLoop>),
+}
+
+/// FOREACH
+pub(crate) struct ArrayLoop {
+    /// The elements or slices that have had no round yet.
+    rest: std::vec::IntoIter<Datum>,
+    ty: LogicalType,
+    /// A catalog whose row types are those of the elements.
+    made_under: Arc<Catalog>,
 }
 
 pub(crate) enum Flow {
@@ -198,7 +209,11 @@ impl<'a> Call<'a> {
             LoopSource::Query(source) => Progress::Query(Box::new(self.begin_query_loop(source).await?)),
             LoopSource::Cursor(cursor) => Progress::Cursor(self.cursor_name(*cursor)?),
             LoopSource::Array(array, slice) => match self.evaluate(*array, SqlType::Unknown.into()).await? {
-                (Datum::Array(array), ty) => slices(Arc::unwrap_or_clone(array), ty, *slice)?,
+                (Datum::Array(array), ty) => {
+                    let (values, ty) = slices(Arc::unwrap_or_clone(array), ty, *slice)?;
+                    let made_under = self.host.catalog().clone();
+                    Progress::Array(Box::new(ArrayLoop { rest: values.into_iter(), ty, made_under }))
+                }
                 (Datum::Null, _) => {
                     return Err(Error::new(
                         SqlState::NULL_VALUE_NOT_ALLOWED,
@@ -236,9 +251,17 @@ impl<'a> Call<'a> {
     /// Returns whether the loop has another round.
     async fn next(&mut self, targets: &[Reference]) -> Result<bool> {
         let (row, row_type) = match self.stack.last_mut() {
-            Some(Control::Loop(Progress::Values(values, ty), has_run)) => {
-                let (Some(value), ty) = (values.next(), ty.clone()) else { return Ok(false) };
+            Some(Control::Loop(Progress::Array(array), has_run)) => {
+                let Some(mut value) = array.rest.next() else { return Ok(false) };
                 *has_run = true;
+                let ty = array.ty.clone();
+                let now = self.host.catalog();
+                if !Arc::ptr_eq(&array.made_under, now)
+                    && let Some(changes) =
+                        RowChanges::since(self.own.resolver, [ty.ty], &mut array.made_under, now)
+                {
+                    changes.apply(&mut value, ty.ty);
+                }
                 return self.assign_element(targets, value, ty).await.map(|()| true);
             }
             Some(Control::Loop(Progress::Query(query), _)) => {
@@ -253,13 +276,27 @@ impl<'a> Call<'a> {
         };
         // A function in the query may have changed a definition.
         self.follow_catalog();
-        let (has_row, Some(Control::Loop(_, has_run))) = (row.is_some(), self.stack.last_mut()) else {
-            return Ok(false);
-        };
+        let has_row = row.is_some();
+        let Some(Control::Loop(progress, has_run)) = self.stack.last_mut() else { return Ok(false) };
         // A query without rows sets the targets to NULL. Otherwise they keep the last row.
         if has_row || !*has_run {
             *has_run = has_row;
-            self.assign_row(targets, row.unwrap_or_default(), &row_type).await?;
+            let now = self.host.catalog();
+            let changes = match progress {
+                Progress::Query(query) if !Arc::ptr_eq(&query.planned_under, now) => {
+                    let declared = targets.iter().map(|target| self.own.slots[target.variable].declared.ty);
+                    let types = declared.chain(row_type.0.iter().map(|(_, column)| column.ty));
+                    RowChanges::since(self.own.resolver, types, &mut query.planned_under, now)
+                }
+                _ => None,
+            };
+            let values = row.unwrap_or_default();
+            match changes {
+                Some(changes) => {
+                    Box::pin(self.assign_older_row(targets, values, &row_type, &changes)).await?
+                }
+                None => self.assign_row(targets, values, &row_type).await?,
+            }
         }
         Ok(has_row)
     }
@@ -292,14 +329,11 @@ fn jump_if(condition: &Datum, when: bool, to: Label) -> Flow {
     if matches!(condition, Datum::Bool(true)) == when { Flow::Jump(to) } else { Flow::Next }
 }
 
-/// The elements of an array, or its slices of so many dimensions.
-fn slices(array: ArrayValue, ty: LogicalType, dimension_count: usize) -> Result<Progress> {
+/// The elements of an array, or its slices of so many dimensions, and their type.
+fn slices(array: ArrayValue, ty: LogicalType, dimension_count: usize) -> Result<(Vec<Datum>, LogicalType)> {
     let ArrayValue { element, dimensions, items } = array;
     if dimension_count == 0 {
-        return Ok(Progress::Values(
-            items.into_iter(),
-            LogicalType { ty: ty.ty.element().unwrap_or(element), ..ty },
-        ));
+        return Ok((items, LogicalType { ty: ty.ty.element().unwrap_or(element), ..ty }));
     }
     let Some(inner) = dimensions.len().checked_sub(dimension_count).map(|skipped| &dimensions[skipped..])
     else {
@@ -311,5 +345,5 @@ fn slices(array: ArrayValue, ty: LogicalType, dimension_count: usize) -> Result<
     let slice = |items: &[Datum]| {
         Datum::Array(ArrayValue { element, dimensions: inner.to_vec(), items: items.to_vec() }.into())
     };
-    Ok(Progress::Values(Vec::from_iter(items.chunks(length).map(slice)).into_iter(), ty))
+    Ok((items.chunks(length).map(slice).collect(), ty))
 }

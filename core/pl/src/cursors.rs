@@ -105,8 +105,8 @@ impl Call<'_> {
         for depth in 0..self.stack.len() {
             if let Control::Loop(Progress::Cursor(name), _) = &self.stack[depth] {
                 let rest = self.fetch(name.clone(), FetchStep::Forward(i64::MAX), false).await?;
-                self.stack[depth] =
-                    Control::Loop(Progress::Query(Box::new(QueryLoop::new(Rows::of(rest)?, None))), true);
+                let query = QueryLoop::new(Rows::of(rest)?, None, self.host);
+                self.stack[depth] = Control::Loop(Progress::Query(Box::new(query)), true);
             }
         }
         self.host.end_transaction(commits, chain).await?;

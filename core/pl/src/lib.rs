@@ -24,4 +24,5 @@ mod variables;
 pub use direct::Direct;
 pub use host::{Host, Location, Output, QueryHandle, Resolver, RowSource, Statement};
 pub use instance::Instance;
+pub use row_changes::has_outdated_rows;
 pub use variables::Type;

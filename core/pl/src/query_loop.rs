@@ -6,24 +6,35 @@ use crate::statements::Rows;
 use crate::{Host, QueryHandle, Statement};
 use orrery_base::Result;
 use orrery_parse::plpgsql::Source;
+use orrery_types::catalog::Catalog;
 use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 const FIRST_FETCH_ROW_COUNT: usize = 10;
 const LATER_FETCH_ROW_COUNT: usize = 50;
 
 pub(crate) struct QueryLoop {
     pub(crate) rows: Rows,
+    /// A catalog whose row types are those that the query was planned for.
+    pub(crate) planned_under: Arc<Catalog>,
     ahead: VecDeque<Batch>,
     rest: Option<QueryHandle>,
     fetch_row_count: usize,
 }
 
 impl QueryLoop {
-    /// Over `rows`, and then those of `rest`.
-    pub(crate) fn new(rows: Rows, rest: Option<QueryHandle>) -> QueryLoop {
-        QueryLoop { rows, ahead: VecDeque::new(), rest, fetch_row_count: FIRST_FETCH_ROW_COUNT }
+    /// Over `rows`, and then those of `rest`, which `host` has just begun.
+    pub(crate) fn new(rows: Rows, rest: Option<QueryHandle>, host: &dyn Host) -> QueryLoop {
+        let planned_under = host.catalog().clone();
+        QueryLoop {
+            rows,
+            planned_under,
+            ahead: VecDeque::new(),
+            rest,
+            fetch_row_count: FIRST_FETCH_ROW_COUNT,
+        }
     }
 
     pub(crate) async fn next(&mut self, host: &mut dyn Host) -> Result<Option<Vec<Datum>>> {
@@ -68,7 +79,7 @@ impl Call<'_> {
         let (mut statements, values) = self.statements_of(source).await?;
         let opened = match &mut statements[..] {
             [one] => self.open_query(one, values).await?,
-            _ => QueryLoop::new(Rows::of(self.run_statements(statements, values).await?)?, None),
+            _ => QueryLoop::new(Rows::of(self.run_statements(statements, values).await?)?, None, self.host),
         };
         self.follow_catalog();
         Ok(opened)
@@ -80,6 +91,6 @@ impl Call<'_> {
         let (output, rest) = opened.map_err(|error| {
             with_context(error, format_args!("SQL statement \"{}\"", statement.parsed.text))
         })?;
-        Ok(QueryLoop::new(Rows::of(output)?, rest))
+        Ok(QueryLoop::new(Rows::of(output)?, rest, self.host))
     }
 }

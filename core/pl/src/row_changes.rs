@@ -1,15 +1,18 @@
 //! A row type may change in the middle of a call, by the routine's own ALTER TABLE or by one that a statement waited for.
 //! Fields are read by position, so the rows in variables take the new fields, and the caller still gets the old ones.
 
-use crate::Resolver;
 use crate::instance::Call;
-use crate::variables::{RowType, Slot, fields_of};
+use crate::variables::{Place, RowType, Slot};
+use crate::{Resolver, Statement};
 use orrery_base::{Error, Result, SqlState};
-use orrery_parse::plpgsql::VariableId;
-use orrery_types::SqlType;
+use orrery_expr::functions::cast::cast_datum;
+use orrery_parse::plpgsql::{Reference, VariableId};
+use orrery_parse::{Called, Parsed};
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
+use orrery_types::text::FormatSettings;
+use orrery_types::{LogicalType, SqlType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -95,6 +98,16 @@ fn sources_by_name(from: &RowType, to: &RowType) -> Vec<Option<usize>> {
     to.names().zip(to.types()).enumerate().map(source).collect()
 }
 
+/// The same number in another numeric type. `None` if the field is no number, or that type does not have its value.
+fn same_number(field: &Field, ty: SqlType) -> Option<Field> {
+    if field.ty == ty.base() || !field.ty.is_numeric() || !ty.is_numeric() {
+        return None;
+    }
+    let cast = |value: &Datum, to: SqlType| cast_datum(value, to, false, FormatSettings::default()).ok();
+    let value = cast(&field.value, ty)?;
+    (cast(&value, field.ty)? == field.value).then(|| Field { name: field.name.clone(), ty: ty.base(), value })
+}
+
 /// The id of a named row type, or of the elements of an array of one.
 fn row_type_id(ty: SqlType) -> Option<u32> {
     match ty.element().unwrap_or(ty) {
@@ -105,9 +118,41 @@ fn row_type_id(ty: SqlType) -> Option<u32> {
 
 /// What differs between two catalogs, by the id of the row type. `None` stands for a type whose rows stay as they are.
 #[derive(Default)]
-struct RowChanges(BTreeMap<u32, Option<RowChange>>);
+pub(crate) struct RowChanges(BTreeMap<u32, Option<RowChange>>);
 
 impl RowChanges {
+    /// How the rows in values of these types differ between two catalogs. `None` if they do not.
+    fn between(
+        resolver: &dyn Resolver,
+        types: impl IntoIterator<Item = SqlType>,
+        from: &Arc<Catalog>,
+        to: &Arc<Catalog>,
+    ) -> Option<RowChanges> {
+        if Arc::ptr_eq(from, to) {
+            return None;
+        }
+        let mut changes = RowChanges::default();
+        let mut has_changed = false;
+        for ty in types {
+            has_changed |= changes.add(resolver, ty, from, to);
+        }
+        has_changed.then_some(changes)
+    }
+
+    /// [`RowChanges::between`] for the rows of a loop. If there are none, `from` moves on, so that the next round need not compare.
+    pub(crate) fn since(
+        resolver: &dyn Resolver,
+        types: impl IntoIterator<Item = SqlType>,
+        from: &mut Arc<Catalog>,
+        now: &Arc<Catalog>,
+    ) -> Option<RowChanges> {
+        let changes = RowChanges::between(resolver, types, from, now);
+        if changes.is_none() {
+            from.clone_from(now);
+        }
+        changes
+    }
+
     /// Adds a type and those of its fields. Returns whether any of them has changed.
     fn add(&mut self, resolver: &dyn Resolver, ty: SqlType, from: &Catalog, to: &Catalog) -> bool {
         let Some(id) = row_type_id(ty) else { return false };
@@ -128,7 +173,7 @@ impl RowChanges {
     }
 
     /// Changes all rows in a value of this type.
-    fn apply(&self, value: &mut Datum, ty: SqlType) {
+    pub(crate) fn apply(&self, value: &mut Datum, ty: SqlType) {
         let Some(change) = self.get(ty) else { return };
         match value {
             Datum::Array(array) => {
@@ -164,18 +209,85 @@ impl RowChanges {
         self.apply(&mut slot.value, slot.ty);
         change.restore(&mut slot.value, &dropped);
 
-        // A value is not cast, so its field keeps the old type until the variable is assigned.
+        // Only numbers are cast, so any other field keeps the old type until the variable is assigned.
+        let fields = if let Datum::Record(record) = &slot.value { &record.fields[..] } else { &[] };
         let mut row = RowType::clone(&change.to);
-        for (((_, ty), source), value) in row.0.iter_mut().zip(&change.sources).zip(fields_of(&slot.value)) {
+        for (((_, ty), source), field) in row.0.iter_mut().zip(&change.sources).zip(fields) {
             let old_field = source.and_then(|place| old.0.get(place));
             if let Some((_, old_type)) = old_field.filter(|(_, old_type)| old_type.ty != ty.ty)
-                && !value.is_null()
+                && !field.value.is_null()
+                && (field.ty == old_type.ty.base() || field.ty != ty.ty.base())
             {
                 ty.clone_from(old_type);
             }
         }
         slot.remnants = (row != *change.to || !dropped.is_empty()).then_some(dropped);
         slot.row = Some(Arc::new(row));
+    }
+
+    /// A parameter is the copy of a variable, and changes as that does.
+    fn apply_to_parameter(&self, value: &mut Datum, ty: &mut LogicalType) {
+        let mut slots = [Slot {
+            declared: (&*ty).into(),
+            collation: ty.collation.clone(),
+            ty: ty.ty,
+            row: ty.fields.known().map(|list| Arc::new(RowType(list.fields.clone()))),
+            remnants: None,
+            value: value.clone(),
+        }];
+        self.apply_to_variable(&mut slots[0]);
+        let place = Place { variable: 0, field: None };
+        *ty = place.logical_type(&slots);
+        value.clone_from(place.get(&slots));
+    }
+}
+
+/// A type, and those of its fields where it lists them, since an anonymous row may hold rows of a named type.
+fn with_field_types(ty: &LogicalType) -> impl Iterator<Item = SqlType> {
+    let fields = ty.fields.known().into_iter().flat_map(|list| &list.fields);
+    std::iter::once(ty.ty).chain(fields.map(|(_, field)| field.ty))
+}
+
+fn types_in_parameters(parsed: &Parsed) -> impl Iterator<Item = SqlType> {
+    parsed.of.iter().flat_map(|called| &called.parameter_types).flat_map(with_field_types)
+}
+
+/// Whether the rows in the parameters of a routine's statement have other fields under `now` than under `before`.
+pub fn has_outdated_rows(
+    parsed: &Parsed,
+    resolver: &dyn Resolver,
+    before: &Arc<Catalog>,
+    now: &Arc<Catalog>,
+) -> bool {
+    RowChanges::between(resolver, types_in_parameters(parsed), before, now).is_some()
+}
+
+impl Statement {
+    /// Whether a parameter holds rows of a named type.
+    pub fn takes_named_rows(&self) -> bool {
+        types_in_parameters(&self.parsed).any(|ty| row_type_id(ty).is_some())
+    }
+
+    /// Gives the parameters and their `values`, which were made under `before`, the fields that they have under `now`.
+    /// Returns whether there was any change.
+    pub fn follow_row_types(
+        &mut self,
+        values: &mut [Datum],
+        resolver: &dyn Resolver,
+        before: &Arc<Catalog>,
+        now: &Arc<Catalog>,
+    ) -> bool {
+        let changes = RowChanges::between(resolver, types_in_parameters(&self.parsed), before, now);
+        let (Some(changes), Some(called)) = (changes, &self.parsed.of) else { return false };
+        let mut called = Called::clone(called);
+        for (value, ty) in values.iter_mut().zip(&mut called.parameter_types) {
+            if with_field_types(ty).any(|held| changes.get(held).is_some()) {
+                changes.apply_to_parameter(value, ty);
+            }
+        }
+        self.parsed = Arc::new(Parsed { of: Some(Arc::new(called)), ..Parsed::clone(&self.parsed) });
+        self.prepared = None;
+        true
     }
 }
 
@@ -197,7 +309,7 @@ impl RowType {
         let fields = self.0.iter().zip(sources).map(|((name, ty), source)| {
             let name = name.clone();
             match source.and_then(|place| record.fields.get(place)).filter(|field| !field.value.is_null()) {
-                Some(field) => Field { name, ..field.clone() },
+                Some(field) => Field { name, ..same_number(field, ty.ty).unwrap_or_else(|| field.clone()) },
                 None => Field { name, ty: ty.ty.base(), value: Datum::Null },
             }
         });
@@ -297,6 +409,33 @@ impl Call<'_> {
         }
         (field.value, field.ty) = (cast, ty);
         Ok(())
+    }
+
+    /// [`Call::assign_row`] for a row of a query that was planned before `changes`.
+    pub(crate) async fn assign_older_row(
+        &mut self,
+        targets: &[Reference],
+        mut values: Vec<Datum>,
+        row: &Arc<RowType>,
+        changes: &RowChanges,
+    ) -> Result<()> {
+        if let &[Reference { variable, field: None }] = targets
+            && let Some(change) = changes.get(self.own.slots[variable].declared.ty)
+            && self.own.slots[variable].row.is_some()
+        {
+            // The columns go to the fields by position, so the variable takes them in its old form.
+            let value = self.convert_row(values, row, &change.from).await?;
+            let slot = &mut self.own.slots[variable];
+            slot.value = value;
+            slot.row = Some(Arc::new(change.from.clone()));
+            slot.remnants = None;
+            changes.apply_to_variable(slot);
+            return Ok(());
+        }
+        for (value, (_, column)) in values.iter_mut().zip(&row.0) {
+            changes.apply(value, column.ty);
+        }
+        self.assign_row(targets, values, row).await
     }
 
     /// Forgets what a variable has kept of earlier versions of its type. Its value is about to be replaced.

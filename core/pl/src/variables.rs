@@ -247,6 +247,9 @@ impl Call<'_> {
     }
 
     pub(crate) async fn initialize(&mut self, id: VariableId, default: Option<SqlId>) -> Result<()> {
+        if self.own.slots[id].remnants.is_some() {
+            self.forget_remnants(id);
+        }
         let (slot, variable, target) =
             (&mut self.own.slots[id], &self.program.variables[id], Reference::whole(id));
         // A bound cursor's portal has the variable's name.

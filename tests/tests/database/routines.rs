@@ -145,3 +145,49 @@ fn a_row_variable_follows_a_change_that_its_statement_waited_for() {
     outcome.unwrap();
     assert_eq!(value(&mut connection, "select current_setting('seen.note')"), "kept");
 }
+
+#[test]
+fn a_row_parameter_follows_a_change_that_its_statement_waited_for() {
+    let statements = [
+        "insert into t values (r.*)",
+        "insert into t select * from unnest(array[r])",
+        "insert into t select * from unnest(list)",
+        "execute 'insert into t select ($1).*' using r",
+        "insert into t select (holder.held).*",
+        "for holder in insert into t values (r.*) returning b loop end loop",
+    ];
+    let changes =
+        [("drop a", "(B,3)"), ("drop a, add d text", "(B,3,)"), ("drop a, alter c type numeric", "(B,3)")];
+    for statement in statements {
+        for (change, expected) in changes {
+            let db = database(&format!(
+                "create table t (a text, b text, c int);
+                 create procedure save() language plpgsql as $$
+                     declare r t := row('A', 'B', 3); list t[] := array[r]; holder record;
+                     begin select r as held into holder; {statement}; end
+                 $$"
+            ));
+            let mut holder = db.connect();
+            holder.run(&format!("begin; alter table t {change}")).unwrap();
+            let waiter = start(db.connect(), "call save()");
+            until_waiting(&db, 1);
+            holder.run("commit").unwrap();
+            let (mut connection, outcome) = waiter.join().unwrap();
+            assert!(outcome.is_ok(), "{change}; {statement}: {outcome:?}");
+            assert_eq!(value(&mut connection, "select t::text from t"), expected, "{change}; {statement}");
+        }
+    }
+}
+
+/// PostgreSQL reads such a row in the new layout, so it cannot confirm this.
+#[test]
+fn a_row_that_is_held_across_a_widening_can_be_copied() {
+    let db = database(
+        "create table t (n int, note text);
+         do $$
+             declare r t := row(7, 'kept'); copy t;
+             begin alter table t alter n type bigint; copy := r; insert into t values (copy.*); end
+         $$",
+    );
+    assert_eq!(value(&mut db.connect(), "select t::text from t"), "(7,kept)");
+}

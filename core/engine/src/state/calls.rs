@@ -32,6 +32,18 @@ pub(crate) struct CallScope {
     pub(crate) has_failed: bool,
     /// The statement is the query of a FOR loop, and may be left in here instead of being run.
     pub(crate) loop_query: Option<Arc<super::open_query::OpenQuery>>,
+    pub(crate) row_parameters: RowParameters,
+}
+
+/// What binding must know of the rows in the parameters of a routine's statement, since an ALTER may have changed their type.
+#[derive(Clone, Default)]
+pub(crate) enum RowParameters {
+    /// There is nothing to check.
+    #[default]
+    Current,
+    MadeUnder(Arc<Catalog>),
+    /// Binding has found other fields, and has failed before the statement did anything.
+    Outdated,
 }
 
 /// One call.

@@ -1,5 +1,6 @@
 //! Makes a parsed statement ready to run: finds its catalog, binds and plans it, and takes its table locks.
 
+use crate::state::calls::RowParameters;
 use crate::state::catalog_cache::{keeps_trees, same_definition};
 use crate::state::cluster::with_leader;
 use crate::state::database::DatabaseState;
@@ -14,7 +15,7 @@ use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::functions::EvalContext;
 use orrery_plan::{Plan, Relations, Statement, With};
-use orrery_sql::bind::{Bound, Control};
+use orrery_sql::bind::{Bound, Control, RoutineResolver};
 use orrery_sql::ddl;
 use orrery_store::Txn;
 use orrery_types::catalog::{Catalog, Table};
@@ -98,6 +99,7 @@ async fn bind_and_lock(
     if needs_new_time(scope) || may_be_restoring(db, scope) {
         Box::pin(wait_for_shards(db, cx, scope)).await?;
     }
+    let row_parameters = std::mem::take(&mut scope.calls.row_parameters);
     for _ in 0..ROUND_COUNT_MAX {
         let kept = scope.calls.kept_catalog();
         let base = match &kept {
@@ -108,6 +110,19 @@ async fn bind_and_lock(
             }
         };
         let catalog = privileges::current(db, cx, scope, &base).await?;
+        if let RowParameters::MadeUnder(before) = &row_parameters
+            && !scope.is_time_travel
+            && orrery_pl::has_outdated_rows(&prepared.parsed, &RoutineResolver, before, &catalog)
+        {
+            // The routine takes over this catalog, changes the rows, and tries again.
+            scope.calls.catalog = Some(base);
+            scope.calls.withheld = catalog.access.withheld.clone();
+            scope.calls.row_parameters = RowParameters::Outdated;
+            return Err(Error::new(
+                SqlState::SERIALIZATION_FAILURE,
+                "the row type of a variable has changed",
+            ));
+        }
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
         let planning = Planning { steering, governor: &scope.governor };
         let bind = || {

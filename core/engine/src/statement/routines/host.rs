@@ -3,6 +3,7 @@
 use super::Outcome;
 use super::identity::Outside;
 use super::identity::table_owner;
+use crate::state::calls::RowParameters;
 use crate::state::open_query::OpenQuery;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
@@ -218,6 +219,13 @@ impl<'a> SessionHost<'a> {
     }
 }
 
+fn prepared_form(statement: &mut Statement) -> Result<Arc<Prepared>> {
+    let kept = statement.prepared.get_or_insert_with(|| {
+        Arc::new(Prepared::new(statement.parsed.clone(), statement.param_types.clone()))
+    });
+    kept.clone().downcast::<Prepared>().map_err(|_| Error::internal("a statement of another host"))
+}
+
 fn refuse_in_routine(prepared: &Prepared) -> Result<()> {
     let is_savepoint = matches!(*prepared.parsed.statement, Ast::Savepoint(_) | Ast::Release(_));
     if is_savepoint || prepared.begins_block() || prepared.ends_failed_block() {
@@ -272,23 +280,32 @@ impl Host for SessionHost<'_> {
     fn execute<'a>(
         &'a mut self,
         statement: &'a mut Statement,
-        values: Vec<Datum>,
+        mut values: Vec<Datum>,
         from: Location,
     ) -> BoxFuture<'a, Result<Output>> {
         Box::pin(async move {
-            let kept = statement.prepared.get_or_insert_with(|| {
-                Arc::new(Prepared::new(statement.parsed.clone(), statement.param_types.clone()))
-            });
-            let prepared = kept
-                .clone()
-                .downcast::<Prepared>()
-                .map_err(|_| Error::internal("a statement of another host"))?;
             let calls = &mut self.running.scope.calls;
             (calls.location, calls.may_commit, calls.has_failed) =
                 (Some(from), self.may_commit && self.subtransactions.is_empty(), false);
-            let execution = self.run_statement(&prepared, values).await;
-            self.identifiers.take();
-            self.follow_session();
+            let mut checks_rows = statement.takes_named_rows();
+            let (prepared, execution) = loop {
+                let prepared = prepared_form(statement)?;
+                let for_retry = checks_rows.then(|| (values.clone(), self.catalog.clone()));
+                if checks_rows {
+                    self.running.scope.calls.row_parameters = RowParameters::MadeUnder(self.catalog.clone());
+                }
+                let execution = self.run_statement(&prepared, values).await;
+                self.identifiers.take();
+                self.follow_session();
+                let found = std::mem::take(&mut self.running.scope.calls.row_parameters);
+                let (RowParameters::Outdated, Some((kept_values, before))) = (found, for_retry) else {
+                    break (prepared, execution);
+                };
+                values = kept_values;
+                // A view that is newer than the snapshot has other columns only for the binder, so its rows stay as they are.
+                checks_rows =
+                    statement.follow_row_types(&mut values, &RoutineResolver, &before, &self.catalog);
+            };
             Ok(match execution.map_err(|error| self.shown(error))? {
                 Execution::Done(tag) => {
                     tag.notices().for_each(|notice| self.notice(notice));
