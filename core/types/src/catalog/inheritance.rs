@@ -195,6 +195,17 @@ impl Catalog {
         self.child_counts.get(&table.id.0).is_some_and(|count| *count > 0)
     }
 
+    /// Whether `ancestor` is a parent of the table `id`, or a parent's ancestor.
+    pub fn inherits_from(&self, id: u32, ancestor: u32) -> bool {
+        let mut open = vec![id];
+        let mut seen = std::collections::BTreeSet::new();
+        while let Some(next) = open.pop() {
+            let parents = self.table_by_id(next).into_iter().flat_map(|table| &table.inheritance.parents);
+            open.extend(parents.copied().filter(|parent| seen.insert(*parent)));
+        }
+        seen.contains(&ancestor)
+    }
+
     /// All tables that inherit from this one, each once, without itself: those of one table together under a partitioned one,
     /// generation by generation otherwise.
     pub fn descendants(&self, table: &Table) -> Vec<Arc<Table>> {

@@ -376,8 +376,16 @@ impl Binder<'_> {
                 let Some(own) = self.shape_of(&expr) else {
                     return Err(Error::unsupported("cast of a row of unknown fields").at(at));
                 };
-                if own.len() != shape.len() {
-                    let few = own.len() < shape.len();
+                // A table has all columns of those that it inherits from, in any order.
+                let places: Vec<usize> = match from {
+                    SqlType::Record(child) if self.catalog.inherits_from(child, id) => {
+                        let place_of = |name| own.iter().position(|(own_name, _)| own_name == name);
+                        shape.iter().filter_map(|(name, _)| place_of(name)).collect()
+                    }
+                    _ => (0..own.len()).collect(),
+                };
+                if places.len() != shape.len() {
+                    let few = places.len() < shape.len();
                     return Err(cannot(if few {
                         "Input has too few columns."
                     } else {
@@ -387,8 +395,8 @@ impl Binder<'_> {
                 if !is_made {
                     shared = self.share(&mut expr);
                 }
-                let mut fields = Vec::with_capacity(own.len());
-                for place in 0..own.len() {
+                let mut fields = Vec::with_capacity(places.len());
+                for place in places {
                     fields.push(match &expr {
                         Expr::Call { args, .. } if is_made => args[place + 1].clone(),
                         row => self.field_at(row.clone(), &own, place, at)?,

@@ -16,7 +16,7 @@ use crate::system::{is_written, written_functions};
 use orrery_base::{Result, SqlState};
 use orrery_expr::functions;
 use orrery_parse::ast::{Expr, ExprKind, FunctionCall, Name};
-use orrery_types::catalog::{Function, ParameterMode, Pseudo, ValueType};
+use orrery_types::catalog::{Catalog, Function, ParameterMode, Pseudo, ValueType};
 use orrery_types::text_backed::TextBacked;
 use orrery_types::{SqlType, names};
 use std::rc::Rc;
@@ -76,6 +76,22 @@ impl Candidate {
     }
 }
 
+/// Which rows a parameter of a table's type takes.
+#[derive(Clone, Copy)]
+enum RowFit<'c> {
+    OwnType,
+    /// Those of its partitions and children, too. That is tried only where nothing else fits.
+    Inherited(&'c Catalog),
+}
+
+impl RowFit<'_> {
+    /// The arguments are ids of row types. An anonymous row has the id 0.
+    fn fits(self, given: u32, wanted: u32) -> bool {
+        let is_inherited = matches!(self, RowFit::Inherited(catalog) if catalog.inherits_from(given, wanted));
+        given == wanted || given == 0 || wanted == 0 || is_inherited
+    }
+}
+
 /// What a built-in or a user's function takes for each argument of a call.
 struct Rival {
     types: Vec<SqlType>,
@@ -118,9 +134,26 @@ impl Binder<'_> {
         domains: &[Option<u32>],
         at: u32,
     ) -> Result<Option<Candidate>> {
+        match self.overload_taking(RowFit::OwnType, call, all, given, domains, at) {
+            Err(error) if error.code() == SqlState::UNDEFINED_FUNCTION => {
+                self.overload_taking(RowFit::Inherited(self.catalog), call, all, given, domains, at)
+            }
+            found => found,
+        }
+    }
+
+    fn overload_taking(
+        &self,
+        rows: RowFit<'_>,
+        call: &FunctionCall,
+        all: &[Arc<Function>],
+        given: &[SqlType],
+        domains: &[Option<u32>],
+        at: u32,
+    ) -> Result<Option<Candidate>> {
         let types: Vec<SqlType> = given.iter().map(SqlType::base).collect();
         let mut candidates: Vec<Candidate> =
-            all.iter().filter_map(|it| candidate(it, given, &call.names, call.variadic)).collect();
+            all.iter().filter_map(|it| candidate(it, given, &call.names, call.variadic, rows)).collect();
         // Only an exact match tells a domain from its base type.
         if domains.iter().any(Option::is_some)
             && let Some(exact) =
@@ -211,14 +244,21 @@ impl Binder<'_> {
         }
         let given = Vec::from_iter(args.iter().map(|it| it.0.ty()));
         let types = Vec::from_iter(given.iter().map(SqlType::base));
-        let candidates = Vec::from_iter(all.iter().filter_map(|it| candidate(it, &given, &[], false)));
+        let has_built_in = || is_contested && self.has_built_in_operator(op, &given);
+        let taking = |rows| {
+            Vec::from_iter(all.iter().filter_map(|function| candidate(function, &given, &[], false, rows)))
+        };
+        let mut candidates = taking(RowFit::OwnType);
+        let has_row = given.iter().any(|ty| matches!(ty, SqlType::Record(1..)));
+        if candidates.is_empty() && has_row && !has_built_in() {
+            candidates = taking(RowFit::Inherited(self.catalog));
+        }
         // For an exact match, a literal has the type of the other operand.
         let assumed = match types[..] {
             [SqlType::Unknown, ty] | [ty, SqlType::Unknown] => vec![ty, ty],
             _ => types.clone(),
         };
         let is_exact = |it: &Rival| it.types == assumed && !assumed.contains(&SqlType::Unknown);
-        let has_built_in = || is_contested && self.has_built_in_operator(op, &given);
         let exact = candidates.iter().find(|it| is_exact(&it.rival()));
         let found = match exact.map_or_else(
             || self.choose_with_casts(&Vec::from_iter(&candidates), given.iter().copied(), &types, false),
@@ -394,9 +434,9 @@ fn is_recent_type(ty: &SqlType) -> bool {
 }
 
 /// What an argument of this type is taken as by a parameter. `None`: it does not fit.
-fn taken_as(parameter: ValueType, given: SqlType) -> Option<SqlType> {
+fn taken_as(parameter: ValueType, given: SqlType, rows: RowFit<'_>) -> Option<SqlType> {
     let same_row = |ty: SqlType| match (ty, given) {
-        (SqlType::Record(a), SqlType::Record(b)) => a == b || a == 0 || b == 0,
+        (SqlType::Record(wanted), SqlType::Record(own)) => rows.fits(own, wanted),
         _ => true,
     };
     match parameter {
@@ -438,6 +478,7 @@ fn candidate(
     given: &[SqlType],
     names: &[Option<Name>],
     spreads: bool,
+    rows: RowFit<'_>,
 ) -> Option<Candidate> {
     let inputs = function.inputs();
     let is_variadic = inputs.last().is_some_and(|it| it.mode == ParameterMode::Variadic);
@@ -456,7 +497,7 @@ fn candidate(
         if names.get(index).is_some_and(Option::is_some) && places.contains(&place) {
             return None;
         }
-        types.push(taken_as(parameter, *ty)?);
+        types.push(taken_as(parameter, *ty, rows)?);
         places.push(place);
     }
     let is_given = |place: usize| places.contains(&place);
