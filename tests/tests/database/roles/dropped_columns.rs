@@ -218,11 +218,20 @@ fn a_definition_that_needs_a_newer_object_asks_for_a_retry() {
              create policy p on f using (more = 1)",
             "select id from f",
         ),
+        (
+            "create sequence q; grant all on q to ann; create or replace view v as select id, nextval('q') from f",
+            "select id from v",
+        ),
+        (
+            "alter type size add value 'large'; commit; create or replace view v as select id, 'large'::size from f",
+            "select id from v",
+        ),
         ("alter table f drop secret; grant select on f to ann", "create temp table t (like f including all)"),
     ];
     for (change, statement) in cases {
         let shop = Shop::new();
         shop.admin(&format!("{PLAIN}; create view v as select id from f; grant all on v to ann"));
+        shop.admin("create type size as enum ('small')");
         let ann = shop.snapshot_of("ann");
         shop.admin(change);
         assert_eq!(shop.ask(&ann, statement), "40001", "{change}; {statement}");

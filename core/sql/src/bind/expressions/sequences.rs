@@ -126,7 +126,11 @@ impl ExprBinder<'_, '_> {
                 found
             }
         };
-        let sequence = sequence.ok_or_else(|| Error::corrupt("a stored text names an unknown sequence"))?;
+        let sequence = sequence.ok_or_else(|| match stored {
+            // A view or policy that is newer than the snapshot may name a sequence that is so too.
+            Some(id) if self.binder.catalog.viewer.has_newer_views => self.binder.catalog.outdated(id),
+            _ => Error::corrupt("a stored text names an unknown sequence"),
+        })?;
         let (id, name) = (sequence.id, sequence.name.clone().unwrap_or_default());
         self.binder.access().require_usage(&name)?;
         self.binder.access().require(id, ObjectKind::Sequence, wanted)?;

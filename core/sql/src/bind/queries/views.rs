@@ -82,6 +82,8 @@ impl Binder<'_> {
                 | SqlState::UNDEFINED_OBJECT
                 | SqlState::UNDEFINED_FUNCTION
                 | SqlState::DATATYPE_MISMATCH
+                // An enum may lack a label.
+                | SqlState::INVALID_TEXT_REPRESENTATION
         );
         if misses_object && self.catalog.viewer.has_newer_views {
             self.catalog.outdated(object)
