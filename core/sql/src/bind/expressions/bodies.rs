@@ -109,7 +109,7 @@ impl Binder<'_> {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
         let (root, columns) = self.returned(call, query)?;
-        let (root, columns) = self.with_result_types(call, root, columns);
+        let (root, columns) = self.with_result_types(call, root, columns)?;
         let reads_tables = self.shared.statement.tables.len() > table_count;
         if reads_tables {
             self.shared.with.uses.functions.record_inlined_reader(function);
@@ -247,7 +247,7 @@ impl Binder<'_> {
         call: &Call,
         root: Logical,
         mut columns: Columns,
-    ) -> (Logical, Columns) {
+    ) -> Result<(Logical, Columns)> {
         let mut exprs = Vec::new();
         for (place, (_, id, ty)) in columns.iter_mut().enumerate() {
             let (domain, collation) = match call.result {
@@ -257,7 +257,14 @@ impl Binder<'_> {
             };
             let own = &self.shared.statement.columns[*id];
             if own.domain != domain || own.collation != collation {
-                let value = self.column_expr(*id);
+                // A single result is checked where the call stands, but the values of a set only here.
+                let is_unchecked = call.function.is_set
+                    && own.domain != domain
+                    && !matches!(call.result, SqlType::Record(_));
+                let mut value = self.column_expr(*id);
+                if is_unchecked {
+                    value = self.domain_result(call, value)?;
+                }
                 *id = self.typed_column(LogicalType {
                     ty: *ty,
                     domain,
@@ -267,7 +274,7 @@ impl Binder<'_> {
                 exprs.push((*id, value));
             }
         }
-        (if exprs.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs } }, columns)
+        Ok((if exprs.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs } }, columns))
     }
 
     /// The fields of a row that a body gives as one value.
@@ -505,7 +512,9 @@ fn strict(call: &Call, value: Expr) -> Expr {
 pub(crate) fn result_fields(catalog: &Catalog, function: &Function) -> Option<Vec<(String, SqlType)>> {
     match function.value_type() {
         ValueType::Plain(SqlType::Record(id)) if id == function.id => function.fields(),
-        ValueType::Plain(SqlType::Record(id)) => shape_by_id(catalog, id),
+        ValueType::Plain(SqlType::Record(id)) | ValueType::Domain(SqlType::Record(id), _) => {
+            shape_by_id(catalog, id)
+        }
         _ => None,
     }
 }
