@@ -58,11 +58,20 @@ impl Call<'_> {
     pub(crate) async fn result(&mut self, expression: Option<SqlId>) -> Result<Datum> {
         let Some(id) = expression else { return self.implicit_result() };
         let (value, ty) = self.evaluate(id, self.result_target()).await?;
-        self.as_result(value, ty.ty).await
+        self.as_result(value, (&ty).into()).await
     }
 
-    async fn as_result(&mut self, value: Datum, ty: SqlType) -> Result<Datum> {
-        let wanted = self.own.routine.result;
+    async fn as_result(&mut self, value: Datum, given: Type) -> Result<Datum> {
+        let (ty, wanted) = (given.ty, self.own.routine.result);
+        // The caller checks a single result against its domain, but it cannot tell which values of a set need that.
+        let function = &self.own.routine.function;
+        if function.is_set
+            && let domain @ Some(_) = function.value_type().domain()
+            && domain != given.domain
+            && !matches!(wanted, SqlType::Record(_))
+        {
+            return self.convert(value, ty, Type { ty: wanted, domain }).await;
+        }
         if value.is_null() || ty == wanted && ty != SqlType::Record(0) {
             return Ok(value);
         }
@@ -131,7 +140,7 @@ impl Call<'_> {
         while let Some(mut row) = rows.next().await? {
             let value = match is_row && !is_whole_row {
                 true => self.convert_row(row, &given, &wanted).await?,
-                false => self.as_result(row.remove(0), given.0[0].1.ty).await?,
+                false => self.as_result(row.remove(0), (&given.0[0].1).into()).await?,
             };
             if !routine.function.is_set {
                 return Ok(Flow::Return(value));

@@ -109,7 +109,7 @@ impl Binder<'_> {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
         let (root, columns) = self.returned(call, query)?;
-        let (root, columns) = self.with_result_types(call, root, columns)?;
+        let (root, columns) = self.with_result_types(call, root, columns);
         let reads_tables = self.shared.statement.tables.len() > table_count;
         if reads_tables {
             self.shared.with.uses.functions.record_inlined_reader(function);
@@ -220,6 +220,8 @@ impl Binder<'_> {
         }
         let given: Vec<SqlType> = query.fields.iter().map(|it| it.ty).collect();
         let types: Vec<SqlType> = wanted.iter().map(|it| it.1).collect();
+        let given_domains =
+            Vec::from_iter(query.output.iter().map(|id| self.shared.statement.columns[*id].domain));
         self.cast_output(&mut query, &types, CastContext::Assignment, 0).map_err(|error| {
             if error.code() != SqlState::CANNOT_COERCE {
                 return error;
@@ -237,8 +239,29 @@ impl Binder<'_> {
                 }
             }
         })?;
+        let mut checks = Vec::new();
+        for (place, (id, given)) in query.output.iter_mut().zip(given_domains).enumerate() {
+            // A value that has the domain already is not checked again. It may be older than a constraint, or an outer join's NULL.
+            let domain = self.domain_to_check(call, place).filter(|domain| Some(*domain) != given);
+            if let Some(domain) = domain.and_then(|domain| self.catalog.types.get(&domain)) {
+                let value = self.checked(self.column_expr(*id), domain, 0)?;
+                *id = self.column_of(&value);
+                checks.push((*id, value));
+            }
+        }
+        if !checks.is_empty() {
+            query.root = Logical::Extend { input: Box::new(query.root), exprs: checks };
+        }
         let columns = wanted.into_iter().zip(&query.output).map(|((name, ty), id)| (name, *id, ty)).collect();
         Ok((query.root, columns))
+    }
+
+    /// The domain of a column of a body. That of a single result is left out, since it is checked where the call stands.
+    fn domain_to_check(&self, call: &Call, place: usize) -> Option<u32> {
+        match call.result {
+            SqlType::Record(_) => field_type(self.catalog, call.result, place)?.domain,
+            _ => call.function.value_type().domain().filter(|_| call.function.is_set),
+        }
     }
 
     /// Gives the columns of a result the domains and collations of the function's signature, in place of those of its body.
@@ -247,7 +270,7 @@ impl Binder<'_> {
         call: &Call,
         root: Logical,
         mut columns: Columns,
-    ) -> Result<(Logical, Columns)> {
+    ) -> (Logical, Columns) {
         let mut exprs = Vec::new();
         for (place, (_, id, ty)) in columns.iter_mut().enumerate() {
             let (domain, collation) = match call.result {
@@ -257,14 +280,7 @@ impl Binder<'_> {
             };
             let own = &self.shared.statement.columns[*id];
             if own.domain != domain || own.collation != collation {
-                // A single result is checked where the call stands, but the values of a set only here.
-                let is_unchecked = call.function.is_set
-                    && own.domain != domain
-                    && !matches!(call.result, SqlType::Record(_));
-                let mut value = self.column_expr(*id);
-                if is_unchecked {
-                    value = self.domain_result(call, value)?;
-                }
+                let value = self.column_expr(*id);
                 *id = self.typed_column(LogicalType {
                     ty: *ty,
                     domain,
@@ -274,7 +290,7 @@ impl Binder<'_> {
                 exprs.push((*id, value));
             }
         }
-        Ok((if exprs.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs } }, columns))
+        (if exprs.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs } }, columns)
     }
 
     /// The fields of a row that a body gives as one value.

@@ -316,7 +316,7 @@ impl Binder<'_> {
         let shape = call.fields.clone().or_else(|| self.shape_of(&value));
         let (root, columns) =
             self.value_columns(value, orrery_types::names::last(&call.function.name), shape)?;
-        self.with_result_types(call, root, columns)
+        Ok(self.with_result_types(call, root, columns))
     }
 
     /// The columns of a function that returns `record`, as the query defines them. Errors: 42601, 42804.

@@ -84,7 +84,7 @@ impl Binder<'_> {
             (orrery_types::names::last(&call.function.name), column, call.result),
             call.fields.clone(),
         )?;
-        self.with_result_types(call, root, columns)
+        Ok(self.with_result_types(call, root, columns))
     }
 
     /// A built-in function that needs a statement of its own, written as a routine.
