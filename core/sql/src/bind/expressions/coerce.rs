@@ -345,6 +345,15 @@ pub(crate) fn common_type(catalog: &Catalog, what: &str, types: &[(SqlType, u32)
             common = SqlType::Array(Element::OID);
             continue;
         }
+        // The rows of a child convert to the type of its parent.
+        if let (SqlType::Record(own), SqlType::Record(other)) = (ty, common) {
+            if catalog.inherits_from(other, own) {
+                common = ty;
+            }
+            if common == ty || catalog.inherits_from(own, other) {
+                continue;
+            }
+        }
         if ty.base_of_value() == common.base_of_value() {
             common = common.base_of_value();
             continue;
