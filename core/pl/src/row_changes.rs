@@ -421,9 +421,9 @@ impl Call<'_> {
     ) -> Result<()> {
         if let &[Reference { variable, field: None }] = targets
             && let Some(change) = changes.get(self.own.slots[variable].declared.ty)
-            && self.own.slots[variable].row.is_some()
+            && change.from.0.len() == row.0.len()
         {
-            // The columns go to the fields by position, so the variable takes them in its old form.
+            // The columns fit the old fields, and go to them by position, so the variable takes them in its old form.
             let value = self.convert_row(values, row, &change.from).await?;
             let slot = &mut self.own.slots[variable];
             slot.value = value;

@@ -135,8 +135,12 @@ impl Call<'_> {
         values: Vec<Datum>,
     ) -> Result<Output> {
         let mut output = Output { command: "", row_count: 0, rows: None };
+        let made_under = self.host.catalog().clone();
         for mut statement in statements {
-            output = self.run_statement(&mut statement, values.clone()).await?;
+            // An earlier statement may have made or noticed a change of a row type.
+            let mut values = values.clone();
+            statement.follow_row_types(&mut values, self.own.resolver, &made_under, self.host.catalog());
+            output = self.run_statement(&mut statement, values).await?;
         }
         self.follow_catalog();
         Ok(output)

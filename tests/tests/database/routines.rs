@@ -153,6 +153,7 @@ fn a_row_parameter_follows_a_change_that_its_statement_waited_for() {
         "insert into t select * from unnest(array[r])",
         "insert into t select * from unnest(list)",
         "execute 'insert into t select ($1).*' using r",
+        "execute 'lock t; insert into t select ($1).*' using r",
         "insert into t select (holder.held).*",
         "for holder in insert into t values (r.*) returning b loop end loop",
     ];
