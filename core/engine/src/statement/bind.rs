@@ -110,19 +110,7 @@ async fn bind_and_lock(
             }
         };
         let catalog = privileges::current(db, cx, scope, &base).await?;
-        if let RowParameters::MadeUnder(before) = &row_parameters
-            && !scope.is_time_travel
-            && orrery_pl::has_outdated_rows(&prepared.parsed, &RoutineResolver, before, &catalog)
-        {
-            // The routine takes over this catalog, changes the rows, and tries again.
-            scope.calls.catalog = Some(base);
-            scope.calls.withheld = catalog.access.withheld.clone();
-            scope.calls.row_parameters = RowParameters::Outdated;
-            return Err(Error::new(
-                SqlState::SERIALIZATION_FAILURE,
-                "the row type of a variable has changed",
-            ));
-        }
+        check_row_parameters(scope, prepared, &row_parameters, (&base, &catalog))?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
         let planning = Planning { steering, governor: &scope.governor };
         let bind = || {
@@ -195,6 +183,26 @@ async fn bind_and_lock(
     }
     let message = "the schema kept changing while the statement was planned";
     Err(Error::new(SqlState::SERIALIZATION_FAILURE, message))
+}
+
+/// Fails if an ALTER has changed the type of the rows that a routine gives to its statement. The routine then takes over `base`,
+/// converts the rows and tries again, so no user sees the error.
+fn check_row_parameters(
+    scope: &mut Scope,
+    prepared: &Prepared,
+    parameters: &RowParameters,
+    (base, catalog): (&Arc<Catalog>, &Arc<Catalog>),
+) -> Result<()> {
+    let RowParameters::MadeUnder(before) = parameters else { return Ok(()) };
+    if scope.is_time_travel
+        || !orrery_pl::has_outdated_rows(&prepared.parsed, &RoutineResolver, before, catalog)
+    {
+        return Ok(());
+    }
+    scope.calls.catalog = Some(base.clone());
+    scope.calls.withheld = catalog.access.withheld.clone();
+    scope.calls.row_parameters = RowParameters::Outdated;
+    Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the row type of a variable has changed"))
 }
 
 /// Why the command `what` must not run here.

@@ -376,14 +376,7 @@ impl Binder<'_> {
                 let Some(own) = self.shape_of(&expr) else {
                     return Err(Error::unsupported("cast of a row of unknown fields").at(at));
                 };
-                // A table has all columns of those that it inherits from, in any order.
-                let places: Vec<usize> = match from {
-                    SqlType::Record(child) if self.catalog.inherits_from(child, id) => {
-                        let place_of = |name| own.iter().position(|(own_name, _)| own_name == name);
-                        shape.iter().filter_map(|(name, _)| place_of(name)).collect()
-                    }
-                    _ => (0..own.len()).collect(),
-                };
+                let places = source_places(self.catalog, (from, &own), (id, &shape));
                 if places.len() != shape.len() {
                     let few = places.len() < shape.len();
                     return Err(cannot(if few {
@@ -574,6 +567,22 @@ pub(crate) fn shape_by_id(catalog: &Catalog, id: u32) -> Option<Shape> {
     match &ty.kind {
         UserTypeKind::Composite(fields) => Some(fields.iter().map(|it| (it.0.clone(), it.1)).collect()),
         _ => None,
+    }
+}
+
+/// Which fields of a row go, in this order, to those of the row type `id`.
+fn source_places(
+    catalog: &Catalog,
+    (from, own): (SqlType, &Shape),
+    (id, wanted): (u32, &Shape),
+) -> Vec<usize> {
+    match from {
+        // A table has all columns of those that it inherits from, in any order.
+        SqlType::Record(child) if catalog.inherits_from(child, id) => {
+            let place_of = |name| own.iter().position(|(own_name, _)| own_name == name);
+            wanted.iter().filter_map(|(name, _)| place_of(name)).collect()
+        }
+        _ => (0..own.len()).collect(),
     }
 }
 
