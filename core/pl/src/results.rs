@@ -28,9 +28,16 @@ impl Call<'_> {
     fn result_row(&mut self) -> Option<Arc<RowType>> {
         if self.own.cache.result_row.is_none() {
             let of_call = |fields: &Vec<(String, SqlType)>| Arc::new(RowType::of_columns(fields));
-            self.own.cache.result_row = self
+            let mut row = self
                 .row_type(self.own.routine.result)
                 .or_else(|| self.own.routine.fields.as_ref().map(of_call));
+            // The row of several output parameters does not name their domains.
+            if let (Some(row), outputs @ [_, _, ..]) = (&mut row, &self.own.routine.function.outputs()[..]) {
+                for ((_, field), output) in Arc::make_mut(row).0.iter_mut().zip(outputs) {
+                    field.domain = output.ty.domain();
+                }
+            }
+            self.own.cache.result_row = row;
         }
         self.own.cache.result_row.clone()
     }
